@@ -169,6 +169,7 @@ mod membership_extras;
 mod message;
 mod mutation;
 mod names;
+mod nonces;
 mod quorum;
 mod replica;
 mod rng;

@@ -6,15 +6,14 @@
 
 use crate::{
     codec::{decode_value, encode_value},
-    id::{Hash, Nonce, OpNumber, ViewNumber},
+    id::{Hash, OpNumber, ViewNumber},
     message::{Body, Message, NewState, Part},
+    nonces::NewStateKind,
     snapshot::{Piece, SnapshotHeader},
     trailing::Trailing,
 };
 use alloc::{boxed::Box, vec::Vec};
 use serde::{Deserialize, Serialize};
-
-const FRAME: Nonce = Nonce(1);
 
 const FIRST: u64 = 1;
 const LAST: u64 = 1 << 1;
@@ -42,7 +41,7 @@ impl Message {
     #[must_use]
     #[inline]
     pub fn flow_kind(&self) -> Option<FlowKind> {
-        if !matches!(&self.body, Body::NewState(body) if body.nonce == FRAME) {
+        if !matches!(&self.body, Body::NewState(body) if body.kind() == NewStateKind::Frame) {
             return None;
         }
 
@@ -167,7 +166,7 @@ fn pack(kind: FlowKind, mark: Mark, segment: Segment) -> Body {
 
     Body::NewState(Box::new(NewState {
         view: ViewNumber(0),
-        nonce: FRAME,
+        nonce: NewStateKind::Frame.nonce(),
         normal: false,
         start_op: OpNumber(0),
         commit: OpNumber(0),

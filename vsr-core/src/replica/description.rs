@@ -5,13 +5,11 @@
 //! does not know them passes them to its replica, which ignores a description and answers a request with its
 //! log.
 
-use super::{
-    Replica,
-    nonces::{CRASH_REPORT, DESCRIPTION, RESERVED_NONCES},
-};
+use super::Replica;
 use crate::{
     id::{Hash, Nonce, OpNumber},
     message::{Body, Message, NewState, Part},
+    nonces::{GetStateKind, NewStateKind},
     snapshot::{Piece, SnapshotHeader},
 };
 use alloc::boxed::Box;
@@ -37,7 +35,7 @@ impl Message {
         let Body::NewState(body) = &self.body else { return None };
         match &body.part {
             Part::Snapshot(piece)
-                if body.nonce == CRASH_REPORT && piece.header.protocol_bytes == 0 =>
+                if body.kind() == NewStateKind::CrashReport && piece.header.protocol_bytes == 0 =>
             {
                 Some(piece.bytes.here())
             }
@@ -51,8 +49,9 @@ impl Message {
     pub fn description_request(&self) -> Option<(Nonce, Self)> {
         let mut request = self.clone();
         let Body::GetState { nonce, .. } = &mut request.body else { return None };
-        let transfer = core::mem::replace(nonce, DESCRIPTION);
-        (RESERVED_NONCES..DESCRIPTION.0).contains(&transfer.0).then_some((transfer, request))
+        let GetStateKind::Transfer(transfer) = GetStateKind::of(*nonce) else { return None };
+        *nonce = GetStateKind::Description.nonce();
+        Some((transfer, request))
     }
 
     /// Returns this message as a description message, or `None` if it belongs to the protocol.
@@ -60,14 +59,20 @@ impl Message {
     #[inline]
     pub fn as_description(&self) -> Option<DescriptionMessage> {
         match &self.body {
-            Body::GetState { nonce: DESCRIPTION, .. } => Some(DescriptionMessage::Request),
-            Body::NewState(body) if body.nonce == DESCRIPTION => Some(match &body.part {
-                // A real snapshot always has a protocol part.
-                Part::Snapshot(piece) if piece.header.protocol_bytes == 0 => {
-                    DescriptionMessage::Description(Bytes::copy_from_slice(piece.bytes.here()))
-                }
-                _ => DescriptionMessage::Unsupported,
-            }),
+            Body::GetState { nonce, .. }
+                if GetStateKind::of(*nonce) == GetStateKind::Description =>
+            {
+                Some(DescriptionMessage::Request)
+            }
+            Body::NewState(body) if body.kind() == NewStateKind::Description => {
+                Some(match &body.part {
+                    // A real snapshot always has a protocol part.
+                    Part::Snapshot(piece) if piece.header.protocol_bytes == 0 => {
+                        DescriptionMessage::Description(Bytes::copy_from_slice(piece.bytes.here()))
+                    }
+                    _ => DescriptionMessage::Unsupported,
+                })
+            }
             _ => None,
         }
     }
@@ -80,23 +85,25 @@ impl Replica {
         let view = message.view;
         let after = OpNumber(0);
         let hash = Hash::default();
-        self.host_message(Body::GetState { view, after, hash, nonce: DESCRIPTION, held: None })
+        let nonce = GetStateKind::Description.nonce();
+        self.host_message(Body::GetState { view, after, hash, nonce, held: None })
     }
 
     /// Returns a message that carries the host's `description` to another replica.
     #[must_use]
     pub fn description_message(&self, description: Bytes) -> Message {
-        self.carrying(DESCRIPTION, description)
+        self.carrying(NewStateKind::Description, description)
     }
 
     /// Returns a message that tells another host of crashes. A replica that receives it ignores it.
     #[must_use]
     pub fn crash_report_message(&self, report: Bytes) -> Message {
-        self.carrying(CRASH_REPORT, report)
+        self.carrying(NewStateKind::CrashReport, report)
     }
 
     /// Wraps `bytes` as a snapshot chunk without a protocol part, which no real snapshot lacks.
-    fn carrying(&self, nonce: Nonce, bytes: Bytes) -> Message {
+    fn carrying(&self, kind: NewStateKind, bytes: Bytes) -> Message {
+        let nonce = kind.nonce();
         let op = OpNumber(0);
         let view = self.durability.view();
         let state_bytes = bytes.len() as u64;

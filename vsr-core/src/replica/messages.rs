@@ -1,13 +1,15 @@
 //! Checks and dispatches incoming messages (rules A1, A5 and P12), and adds the sender's identity to outgoing
 //! ones.
 
-use super::{Mode, Replica, operation::normal::HeartbeatInfo};
+use super::{Mode, Replica, operation::normal::HeartbeatInfo, repair::log_send::offset_of};
 use crate::{
     effect::Effect,
     event::{Event, Ignored},
-    id::ReplicaId,
+    id::{Hash, OpNumber, ReplicaId, ViewNumber},
     message::{Body, Message, MessageName},
     mutation::Mutation,
+    nonces::GetStateKind,
+    snapshot::Held,
 };
 
 impl Replica {
@@ -137,7 +139,8 @@ impl Replica {
             Body::DoViewChange(body) => self.on_do_view_change(sender, view, Some(*body)),
             Body::StartView(body) => self.on_start_view(sender, view, *body),
             Body::GetState { view: wanted, after, hash, nonce, held } => {
-                self.on_get_state(sender, wanted, after, hash, nonce, held.as_deref())
+                let kind = GetStateKind::of(nonce);
+                self.dispatch_get_state(sender, kind, wanted, (after, hash), held.as_deref())
             }
             Body::NewState(body) => self.on_new_state(message.from, view, *body),
             Body::Digests(told) => self.on_digests(sender, told),
@@ -152,6 +155,31 @@ impl Replica {
                 self.on_read_index_ok(sender, view, nonce, id, index)
             }
             Body::Wake => self.on_wake(view),
+        }
+    }
+
+    fn dispatch_get_state(
+        &mut self,
+        sender: usize,
+        kind: GetStateKind,
+        view: ViewNumber,
+        (after, hash): (OpNumber, Hash),
+        held: Option<&Held>,
+    ) -> Result<(), Ignored> {
+        match kind {
+            // A request for a description gets here only if the host has none. The answer tells the sender that.
+            GetStateKind::Transfer(_) | GetStateKind::Description => {
+                self.on_get_state(sender, view, after, hash, kind.nonce(), held)
+            }
+            GetStateKind::Reminder => self.on_reminder(sender, view, after),
+            GetStateKind::Version(kind) => self.on_version_message(sender, kind, (after, hash)),
+            // The highest offset marks a write, which may take longer than a fetch.
+            GetStateKind::Writing => self.hear_get_state(sender, view, after, u64::MAX),
+            GetStateKind::Fetching => self.hear_get_state(sender, view, after, offset_of(held)),
+            GetStateKind::WantsToLead => {
+                self.hear_get_state(sender, view, after, offset_of(held))?;
+                self.on_wants_to_lead(sender, view)
+            }
         }
     }
 

@@ -23,7 +23,6 @@ mod flow;
 mod formation;
 mod leases;
 mod messages;
-mod nonces;
 mod observing;
 mod operation;
 mod readiness;

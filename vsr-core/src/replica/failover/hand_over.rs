@@ -13,12 +13,13 @@
 
 use crate::{
     effect::Effect,
-    event::Event,
-    id::{Now, OpNumber, ReplicaId, Time},
+    event::{Event, Ignored},
+    id::{Now, OpNumber, ReplicaId, Time, ViewNumber},
     message::Body,
     mutation::{Mutation, RuleSwitch},
+    nonces::GetStateKind,
     quorum::ReplicaSet,
-    replica::{Mode, Replica, nonces::WANTS_TO_LEAD},
+    replica::{Mode, Replica},
 };
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -130,6 +131,23 @@ impl Replica {
         }
     }
 
+    /// Handles a backup's request for the role of the primary (rule R12).
+    pub(crate) fn on_wants_to_lead(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+    ) -> Result<(), Ignored> {
+        if view < self.view {
+            return Err(Ignored::OldView);
+        }
+        if self.rank_of_binary(from) > self.config.version {
+            // The sender has a newer binary, and would hand the role back at once (rule L5).
+            return Ok(());
+        }
+
+        self.choose_successor(Some(self.id_of(from))).map(drop).map_err(|_| Ignored::NotPrimary)
+    }
+
     /// Chooses the successor for [`hand_over`](Self::hand_over), and stops proposing.
     pub(crate) fn choose_successor(
         &mut self,
@@ -145,10 +163,8 @@ impl Replica {
             let after = end.op;
             let hash = end.hash;
             if self.durability.view() == view {
-                self.send(
-                    primary,
-                    Body::GetState { view, after, hash, nonce: WANTS_TO_LEAD, held: None },
-                );
+                let nonce = GetStateKind::WantsToLead.nonce();
+                self.send(primary, Body::GetState { view, after, hash, nonce, held: None });
             }
             return Ok(self.config.replica);
         }

@@ -13,12 +13,10 @@
 //! earlier releases ignore. Those releases answer pings, and send no rows.
 
 use crate::{
-    id::{Hash, Nonce, ReplicaId, Time},
+    id::{Hash, ReplicaId, Time},
     mutation::RuleSwitch,
-    replica::{
-        Replica,
-        nonces::{ANSWER, QUESTION},
-    },
+    nonces::VersionMessage,
+    replica::Replica,
 };
 use alloc::{vec, vec::Vec};
 use serde::Serialize;
@@ -115,9 +113,9 @@ impl Replica {
         let unanswered = self.links.pending & self.peers.up();
         for place in self.others() {
             if has(unanswered, place) {
-                self.send_row(place, QUESTION);
+                self.send_row(place, VersionMessage::Question);
             } else if starts_round && place == primary {
-                self.send_row(place, ANSWER);
+                self.send_row(place, VersionMessage::Answer);
             }
         }
 
@@ -130,12 +128,12 @@ impl Replica {
         if is_probing { u128::from(self.links.own | HAS_ROW) << 64 } else { 0 }
     }
 
-    fn send_row(&mut self, to: usize, nonce: Nonce) {
-        self.send(to, self.version_message(nonce));
+    fn send_row(&mut self, to: usize, kind: VersionMessage) {
+        self.send(to, self.version_message(kind));
     }
 
     /// Takes the row out of a version message, and counts an answer.
-    pub(crate) fn on_row(&mut self, from: usize, nonce: Nonce, bits: Hash) {
+    pub(crate) fn on_row(&mut self, from: usize, kind: VersionMessage, bits: Hash) {
         if !self.config.probes_links {
             return;
         }
@@ -143,12 +141,12 @@ impl Replica {
         let row = (bits.0 >> 64) as u64;
         self.links.rows[from] = (row & HAS_ROW != 0).then_some((row, self.now.monotonic));
 
-        if nonce == ANSWER && has(self.links.pending, from) {
+        if kind == VersionMessage::Answer && has(self.links.pending, from) {
             let is_new = !has(self.links.own, from);
             self.links.pending &= !(1 << from);
             self.links.own |= 1 << from;
             if is_new && self.durability.view() >= self.view {
-                self.others().for_each(|place| self.send_row(place, ANSWER));
+                self.others().for_each(|place| self.send_row(place, VersionMessage::Answer));
             }
         }
         self.update_tolerance();

@@ -26,6 +26,7 @@ use crate::{
     id::{Hash, OpNumber, Time, ViewNumber},
     message::{Body, DoViewChange, StartView},
     mutation::{Mutation, RuleSwitch},
+    nonces::VersionMessage,
     quorum::{ReplicaSet, logs_needed},
     replica::{Mode, Replica, operation::normal::Backup},
     suffix::Suffix,
@@ -373,7 +374,7 @@ impl Replica {
         // The next primary may have just started, and must not jump to a wrong clock of its own, so
         // it receives this replica's time first (rule B8).
         if self.config.probes_links && to == self.primary_of(self.view) {
-            self.send(to, self.version_message(crate::replica::nonces::ANSWER));
+            self.send(to, self.version_message(VersionMessage::Answer));
         }
 
         if self.may_repeat(self.id_of(to), log.suffix.size_hint())

@@ -10,7 +10,8 @@ use crate::{
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
     message::{Body, Message, NewState, Part},
     mutation::RuleSwitch,
-    replica::{Mode, Replica, nonces::UNASKED},
+    nonces::NewStateKind,
+    replica::{Mode, Replica},
     snapshot::{Held, Piece},
     suffix::Suffix,
 };
@@ -136,7 +137,8 @@ impl Replica {
     #[cold]
     pub(super) fn feed_backup(&mut self, index: usize, base: OpNumber, base_hash: Hash) {
         let part = Part::Entries(Suffix { base, base_hash, ..Suffix::default() });
-        self.begin_feed(index, self.feed_behind(&self.answer_in_own_view(UNASKED, part)));
+        let answer = self.answer_in_own_view(NewStateKind::Unasked.nonce(), part);
+        self.begin_feed(index, self.feed_behind(&answer));
     }
 
     fn feed_behind(&self, answer: &NewState) -> Feed {
@@ -218,7 +220,8 @@ impl Replica {
     fn next_answer(&mut self, index: usize, feed: &Feed) -> Option<(Message, Next)> {
         let Body::NewState(first) = &feed.answer.body else { return None };
         let is_own_view = feed.view == self.view && self.serves_its_view();
-        if matches!(self.mode, Mode::Recovering(_)) || feed.nonce == UNASKED && !is_own_view {
+        let is_unasked = NewStateKind::of(feed.nonce) == NewStateKind::Unasked;
+        if matches!(self.mode, Mode::Recovering(_)) || is_unasked && !is_own_view {
             return None;
         }
 

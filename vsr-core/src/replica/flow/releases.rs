@@ -8,10 +8,8 @@ use super::lane::Release;
 use crate::{
     id::{Nonce, ReplicaId},
     mutation::RuleSwitch,
-    replica::{
-        Replica,
-        nonces::{DESCRIPTION, RESERVED_NONCES},
-    },
+    nonces::{GetStateKind, TRANSFER_MIN},
+    replica::Replica,
 };
 
 /// The top bits of a nonce. An earlier release draws them for one transfer in 65 536, which then times out.
@@ -28,12 +26,12 @@ impl Replica {
         if self.has_windows() {
             Nonce(TAG << RANDOM_BITS | random >> (u64::BITS - RANDOM_BITS))
         } else {
-            Nonce(random.max(RESERVED_NONCES))
+            Nonce(random.max(TRANSFER_MIN.0))
         }
     }
 
     pub(super) fn note_transfer_nonce(&mut self, peer: ReplicaId, nonce: Nonce) {
-        if (RESERVED_NONCES..DESCRIPTION.0).contains(&nonce.0) {
+        if let GetStateKind::Transfer(nonce) = GetStateKind::of(nonce) {
             self.note_release(peer, nonce.0 >> RANDOM_BITS == TAG);
         }
     }

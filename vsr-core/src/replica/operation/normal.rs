@@ -13,10 +13,10 @@ use crate::{
     log::Point,
     message::Body,
     mutation::{Mutation, RuleSwitch},
+    nonces::GetStateKind,
     replica::{
         Mode, Replica,
         failover::{failure_timer::Sign, hand_over::HandOver, idle_heartbeats::Pace},
-        nonces::WRITING,
         reads::Probes,
     },
     stop::StopReason,
@@ -114,7 +114,7 @@ pub(crate) struct Backup {
     beat: u64,
     /// Whether to answer the primary at the end of the turn.
     pub(crate) ack_due: bool,
-    /// The last broadcast that was answered with [`WRITING`], because nothing could be acknowledged yet.
+    /// The last broadcast that was answered with [`GetStateKind::Writing`], because nothing could be acknowledged yet.
     excused: u64,
     /// The newest probe to answer at the end of the turn.
     pub(crate) probe: u64,
@@ -501,7 +501,8 @@ impl Replica {
             let Point { op: after, hash, .. } = self.log.end();
             if !self.mutated(Mutation::RequestIsNoLife) {
                 let to = self.primary_of(view);
-                self.send(to, Body::GetState { view, after, hash, nonce: WRITING, held: None });
+                let nonce = GetStateKind::Writing.nonce();
+                self.send(to, Body::GetState { view, after, hash, nonce, held: None });
             }
         }
     }

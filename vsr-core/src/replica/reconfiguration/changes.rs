@@ -10,14 +10,12 @@ use crate::{
     event::Ignored,
     frames::MESSAGE_BYTES,
     heads::Origin,
-    id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId},
+    id::{EpochNumber, Hash, Now, OpNumber, ReplicaId},
     membership::Membership,
     message::Body,
     mutation::{Mutation, RuleSwitch},
-    replica::{
-        Mode, Replica,
-        nonces::{ANSWER, QUESTION},
-    },
+    nonces::{GetStateKind, VersionMessage},
+    replica::{Mode, Replica},
     run::Run,
 };
 use alloc::vec::Vec;
@@ -201,7 +199,7 @@ impl Replica {
     pub(crate) fn on_version_message(
         &mut self,
         from: usize,
-        nonce: Nonce,
+        kind: VersionMessage,
         (time, report): (OpNumber, Hash),
     ) -> Result<(), Ignored> {
         if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
@@ -209,27 +207,27 @@ impl Replica {
         }
 
         self.note_release(self.id_of(from), report.0 & HAS_WINDOWS != 0);
-        self.on_row(from, nonce, report);
-        if nonce != QUESTION {
+        self.on_row(from, kind, report);
+        if kind == VersionMessage::Answer {
             self.on_build(self.id_of(from), report);
         } else if self.durability.view() < self.view {
             return Err(Ignored::NotDurable);
         } else {
-            self.send(from, self.version_message(ANSWER));
+            self.send(from, self.version_message(VersionMessage::Answer));
         }
         Ok(())
     }
 
     /// Builds a version request or response. Its op-number carries this replica's time (rule B8). Older releases
     /// ignore that or do not answer, because no log reaches it.
-    pub(crate) fn version_message(&self, nonce: Nonce) -> Body {
+    pub(crate) fn version_message(&self, kind: VersionMessage) -> Body {
         let time = self.time.testimony(self.now).filter(|_| self.config.probes_links);
         let after = time.map_or(u64::MAX, |time| HAS_TIME.saturating_add(time));
         Body::GetState {
             view: self.view,
             after: OpNumber(after),
             hash: self.own_build(),
-            nonce,
+            nonce: GetStateKind::Version(kind).nonce(),
             held: None,
         }
     }

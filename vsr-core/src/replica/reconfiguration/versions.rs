@@ -17,6 +17,7 @@ use crate::{
     id::{Hash, OpNumber, ReplicaId, Time},
     membership::Membership,
     mutation::{Mutation, RuleSwitch},
+    nonces::VersionMessage,
     replica::{Mode, Replica},
 };
 use alloc::vec::Vec;
@@ -314,7 +315,7 @@ impl Replica {
     }
 
     pub(crate) fn ask_for_build(&mut self, id: ReplicaId) {
-        let question = self.version_message(crate::replica::nonces::QUESTION);
+        let question = self.version_message(VersionMessage::Question);
         self.send_to(id, question);
     }
 

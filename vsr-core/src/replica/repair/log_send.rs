@@ -6,15 +6,38 @@ use crate::{
     log::{Log, Point},
     message::{NewState, Part},
     mutation::Mutation,
-    replica::{
-        Mode, Replica,
-        nonces::{FETCHING, REMINDER, RESERVED_NONCES, WANTS_TO_LEAD, WRITING},
-    },
+    replica::{Mode, Replica},
     snapshot::Held,
     suffix::Suffix,
 };
 
+/// Returns how much of a snapshot the sender of a `GetState` holds.
+pub(crate) fn offset_of(held: Option<&Held>) -> u64 {
+    held.map_or(0, |held| held.offset)
+}
+
 impl Replica {
+    /// Takes a `GetState` as a sign of life and of progress (rule C17). Fails if this replica may not respond yet.
+    pub(crate) fn hear_get_state(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        after: OpNumber,
+        offset: u64,
+    ) -> Result<(), Ignored> {
+        self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
+        // A response names this replica's view, which must survive a crash (rule F1).
+        if self.durability.view() < self.view {
+            return Err(Ignored::NotDurable);
+        }
+
+        if view == self.view && !self.mutated(Mutation::AskingIsNoAnswer) {
+            // Requests to other replicas count too: a stuck backup repeats the same request to all of them.
+            self.heard_question(from, after, offset);
+        }
+        Ok(())
+    }
+
     /// Answers a state request. Committed entries are final and always served. Uncommitted entries are served
     /// only from exactly the requested view (rule P5).
     pub(crate) fn on_get_state(
@@ -26,45 +49,8 @@ impl Replica {
         nonce: Nonce,
         held: Option<&Held>,
     ) -> Result<(), Ignored> {
-        // Reminders and version messages are state requests with a reserved nonce.
-        if nonce == REMINDER {
-            return self.on_reminder(from, view, after);
-        }
-        if nonce.0 < RESERVED_NONCES {
-            return self.on_version_message(from, nonce, (after, hash));
-        }
-
-        self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
-        // A response names this replica's view, which must survive a crash (rule F1).
-        if self.durability.view() < self.view {
-            return Err(Ignored::NotDurable);
-        }
-
+        self.hear_get_state(from, view, after, offset_of(held))?;
         let normal = view == self.view && self.serves_its_view();
-        let writes = nonce == WRITING;
-        if view == self.view && !self.mutated(Mutation::AskingIsNoAnswer) {
-            // Requests to other replicas count too: a stuck backup repeats the same request to all of them.
-            let offset = if writes { u64::MAX } else { held.map_or(0, |held| held.offset) };
-            self.heard_question(from, after, offset);
-        }
-        // These two nonces only show that the sender is alive, and ask for no data.
-        if writes || nonce == FETCHING {
-            return Ok(());
-        }
-
-        if nonce == WANTS_TO_LEAD && view < self.view {
-            return Err(Ignored::OldView);
-        }
-        if nonce == WANTS_TO_LEAD && self.rank_of_binary(from) > self.config.version {
-            // The sender has a newer binary, and would hand the role back at once (rule L5).
-            return Ok(());
-        }
-        if nonce == WANTS_TO_LEAD {
-            return self
-                .choose_successor(Some(self.id_of(from)))
-                .map(drop)
-                .map_err(|_| Ignored::NotPrimary);
-        }
 
         if view == self.view {
             self.remind_if_behind(from, after);

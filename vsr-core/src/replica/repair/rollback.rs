@@ -12,7 +12,7 @@
 //! enough responses. The replica enters a view beyond that before it recovers. Any view change that still
 //! holds its old log can then no longer complete.
 //!
-//! A reminder is a state request with the nonce [`REMINDER`]. An older release of message format 4 treats it
+//! A [reminder](GetStateKind::Reminder) travels as a state request. An older release of message format 4 treats it
 //! as a normal request. That is harmless: it either lacks the named entries, or its response is dropped.
 
 use super::recovery::Recovering;
@@ -22,7 +22,8 @@ use crate::{
     input::{LogState, Restored},
     message::Body,
     mutation::Mutation,
-    replica::{Mode, Replica, nonces::REMINDER},
+    nonces::GetStateKind,
+    replica::{Mode, Replica},
 };
 use alloc::boxed::Box;
 
@@ -60,7 +61,8 @@ impl Replica {
         progress.reminded = Some(now);
         let view = self.view;
         let hash = Hash::default();
-        self.send(from, Body::GetState { view, after, hash, nonce: REMINDER, held: None });
+        let nonce = GetStateKind::Reminder.nonce();
+        self.send(from, Body::GetState { view, after, hash, nonce, held: None });
     }
 
     /// Stops reminding a backup that has reported the loss of its log.

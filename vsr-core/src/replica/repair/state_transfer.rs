@@ -16,7 +16,8 @@ use crate::{
     log::Point,
     message::{Body, NewState, Part},
     mutation::{Mutation, RuleSwitch},
-    replica::{Mode, Replica, failover::failure_timer::Sign, nonces::FETCHING},
+    nonces::GetStateKind,
+    replica::{Mode, Replica, failover::failure_timer::Sign},
     snapshot::Arrived,
     stop::StopReason,
     suffix::Suffix,
@@ -158,7 +159,7 @@ impl Replica {
         if joins && to != primary && !self.mutated(Mutation::FetchInSilence) {
             // Whichever replica sends the log, the primary must know that this backup is about to follow
             // (rule C17).
-            self.send_to(primary, question(FETCHING, held.clone()));
+            self.send_to(primary, question(GetStateKind::Fetching.nonce(), held.clone()));
         }
 
         self.send_to(to, question(nonce, held));
