@@ -7,7 +7,7 @@ use super::{
     state_change::{StateChange, StateDifference},
     terms::Terms,
 };
-use crate::actors::model::Encoded;
+use crate::actors::model::{ActorId, Encoded};
 use bincode::error::DecodeError;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
@@ -169,6 +169,24 @@ impl Label {
     /// Whether a full journal still takes this operation.
     pub(in crate::actors) fn uses_reserve(&self) -> bool {
         self.is_undo || self.kind.is_bookkeeping()
+    }
+}
+
+impl Label {
+    /// Whether this is a wait for a condition, which is stored as a sleep with a name.
+    pub(in crate::actors) fn is_condition(&self) -> bool {
+        self.kind == Kind::Sleep && !self.name.is_empty()
+    }
+
+    /// Whether the operation waits for nothing but a time.
+    pub(in crate::actors) fn is_plain_sleep(&self) -> bool {
+        self.kind == Kind::Sleep && !self.is_condition()
+    }
+
+    /// Returns the workflow that this operation starts. Its name is stored as the type, a space and the key.
+    pub(in crate::actors) fn child(&self) -> Option<ActorId> {
+        let (type_name, key) = self.name.split_once(' ').filter(|_| self.kind == Kind::Child)?;
+        Some(ActorId { key: key.into(), type_name: type_name.into() })
     }
 }
 

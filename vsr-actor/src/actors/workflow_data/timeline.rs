@@ -112,8 +112,8 @@ impl Timeline {
 struct Reader {
     input: Option<Encoded>,
     lines: Vec<TimelineEntry>,
-    /// The kind and the line of each operation without an outcome.
-    unfinished: BTreeMap<u32, (Kind, usize)>,
+    /// The label and the line of each operation without an outcome.
+    unfinished: BTreeMap<u32, (Label, usize)>,
     /// Those of the next operation.
     details: Details,
     /// The state that the last update has left, and the size of all such states so far.
@@ -187,23 +187,23 @@ impl Reader {
             Entry::UnreadSignal(value) => self.add("unread signal", time, shown(value)),
             Entry::Cancel => self.add("cancellation", time, None),
             Entry::Full => self.add("the journal is full", time, None),
-            Entry::Issued(label) => self.issue(time, &label),
+            Entry::Issued(label) => self.issue(time, label),
             Entry::Stopped(id) => self.stop(time, id),
             Entry::Done(id, outcome, attempts) => self.finish(time, id, outcome, attempts),
         }
     }
 
     fn stop(&mut self, time: u64, id: u32) {
-        let Some(&(kind, index)) = self.unfinished.get(&id) else { return };
-        let line = &mut self.lines[index];
+        let Some((label, index)) = self.unfinished.get(&id) else { return };
+        let line = &mut self.lines[*index];
         line.ended_at = Some(time);
-        line.is_dropped = kind == Kind::Sleep && line.text.ends_with(Kind::Sleep.name());
+        line.is_dropped = label.is_plain_sleep();
         line.status =
             if line.has_effect { TimelineStatus::Unknown } else { TimelineStatus::Dropped };
     }
 
     fn finish(&mut self, time: u64, id: u32, outcome: Outcome, attempts: Attempts) {
-        let Some((kind, index)) = self.unfinished.remove(&id) else { return };
+        let Some((Label { kind, .. }, index)) = self.unfinished.remove(&id) else { return };
         let line = &mut self.lines[index];
         line.ended_at = Some(time);
         line.attempts = attempts.count;
@@ -364,7 +364,7 @@ impl Reader {
         }
     }
 
-    fn issue(&mut self, time: u64, label: &Label) {
+    fn issue(&mut self, time: u64, label: Label) {
         let Details { input, number, .. } = std::mem::take(&mut self.details);
         match label.kind {
             Kind::End | Kind::Notice | Kind::Refusal | Kind::Question => return,
@@ -372,13 +372,13 @@ impl Reader {
             _ => {}
         }
 
-        self.places.insert(label.id, self.lines.len());
-        self.unfinished.insert(label.id, (label.kind, self.lines.len()));
-        self.lines.push(self.line(time, label, number, input));
+        let index = self.lines.len();
+        self.lines.push(self.line(time, &label, number, input));
+        self.places.insert(label.id, index);
+        self.unfinished.insert(label.id, (label, index));
     }
 
     fn line(&self, time: u64, label: &Label, number: u64, input: Option<Encoded>) -> TimelineEntry {
-        let child = label.name.split_once(' ').filter(|_| label.kind == Kind::Child);
         TimelineEntry {
             text: label.to_string(),
             started_at: time,
@@ -387,8 +387,7 @@ impl Reader {
                 .seed
                 .filter(|_| label.kind == Kind::Step)
                 .map(|seed| step_key(seed, &label.name, number)),
-            child: child
-                .map(|(type_name, key)| ActorId { key: key.into(), type_name: type_name.into() }),
+            child: label.child(),
             has_effect: label.kind.has_effect(),
             is_undo: label.is_undo,
             ..Default::default()
@@ -406,14 +405,14 @@ impl Reader {
     fn end(&mut self, time: u64) {
         self.close_questions(.., time, TimelineStatus::Dropped);
 
-        for (kind, index) in self.unfinished.values() {
+        for (label, index) in self.unfinished.values() {
             let line = &mut self.lines[*index];
             line.ended_at.get_or_insert(time);
             if line.status == TimelineStatus::Pending {
                 line.status =
                     if line.has_effect { TimelineStatus::Unknown } else { TimelineStatus::Dropped };
             }
-            if *kind == Kind::Step {
+            if label.kind == Kind::Step {
                 line.is_dropped = true;
                 line.error = Some("the workflow has dropped it, so its outcome is unknown".into());
             }

@@ -20,10 +20,7 @@ impl Waits {
                 self.all.push(label.id);
                 self.without_signal.insert(label.id);
             }
-            // A wait for a condition is a sleep with a name.
-            Entry::Issued(label) if label.kind == Kind::Sleep && !label.name.is_empty() => {
-                self.all.push(label.id)
-            }
+            Entry::Issued(label) if label.is_condition() => self.all.push(label.id),
             Entry::Signal(_) => _ = self.without_signal.pop_first(),
             Entry::Stopped(id) | Entry::Done(id, ..) => _ = self.without_signal.remove(id),
             _ => {}
