@@ -379,7 +379,7 @@ async fn follow(system: &ActorSystem, type_name: &str) -> Result<Beginning, Acto
         stats = system.stats().await?;
     }
 
-    if stats.has_format_6 && !stats.followed_types.contains_key(type_name) {
+    if stats.format().records_deletions() && !stats.followed_types.contains_key(type_name) {
         match system.execute(Command::Follow(type_name.into())).await {
             Err(error) if is_temporary(&error) => return Err(error),
             // If this client may only read, the first event does the same.
@@ -393,7 +393,7 @@ async fn follow(system: &ActorSystem, type_name: &str) -> Result<Beginning, Acto
     }
     let has_actors = stats.actors.get(type_name).is_some_and(|count| *count > 0);
     Ok(Beginning {
-        is_ahead: stats.has_format_6 && at_first_event.flatten().is_none(),
+        is_ahead: stats.format().records_deletions() && at_first_event.flatten().is_none(),
         has_earlier_actors: at_first_event.flatten().unwrap_or(has_actors),
     })
 }

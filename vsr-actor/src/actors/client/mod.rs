@@ -208,7 +208,7 @@ impl ActorSystem {
 
     /// Lets all [paused code](Stats::paused_code) run again, and returns the number of pauses. Dead letters stay.
     pub async fn end_pauses(&self) -> Result<u64, ActorError> {
-        if !self.stats().await?.has_format_7 {
+        if !self.stats().await?.format().pauses_code() {
             return Ok(0);
         }
         self.execute(Command::EndPauses).await
@@ -346,7 +346,7 @@ impl ActorSystem {
     ///   replica that was down can take three more hours.
     pub async fn erase(&self) -> Result<u64, ActorError> {
         let feature = "an erasure";
-        if !self.stats_in_format_2(feature).await?.has_format_6 {
+        if !self.stats_in_format_2(feature).await?.format().erases() {
             return Err(Failure::NeedsFormat6 { feature: feature.into() }.into());
         }
         self.execute(Command::Erase).await
@@ -377,7 +377,11 @@ impl ActorSystem {
         // A group shows its format only once it has committed something in it.
         self.execute(Command::Claim).await?;
         let stats = self.stats().await?;
-        if stats.has_results { Ok(stats) } else { Err(Failure::needs_format_2(feature).into()) }
+        if stats.format().logs_results() {
+            Ok(stats)
+        } else {
+            Err(Failure::needs_format_2(feature).into())
+        }
     }
 
     pub(super) async fn execute(&self, command: Command) -> Result<u64, ActorError> {

@@ -115,7 +115,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             replays: crate::actors::workflows::Replays::new(VERSION),
             clock: ReplicatedClock::new(),
             are_turns_held: false.into(),
-            has_format_7: false.into(),
+            has_sagas: false.into(),
             restored_op: 0.into(),
             counters: AttemptCounters::register(),
             find: Actors::<T, VERSION>::BINARY.find,
@@ -221,8 +221,8 @@ impl Jobs {
         self.batch_version = pending.batch_version;
         self.shared.clock.observe(pending.time);
         self.shared.are_turns_held.store(pending.table.is_held(TURN), Relaxed);
-        self.shared.has_format_7.store(pending.restored_op.is_some(), Relaxed);
-        self.shared.restored_op.store(pending.restored_op.unwrap_or(0), Relaxed);
+        self.shared.has_sagas.store(pending.format.has_sagas(), Relaxed);
+        self.shared.restored_op.store(pending.restored_op, Relaxed);
 
         let plan = self.scheduler.plan(pending, self.origin.elapsed());
         for id in &plan.aborts {
@@ -237,7 +237,7 @@ impl Jobs {
             let worker = Worker {
                 job: Arc::new(job),
                 function: self.effects.function_for(kind),
-                version: pending.has_results.then_some(version),
+                version: pending.format.logs_results().then_some(version),
                 active_version: pending.batch_version,
                 shared: self.shared.clone(),
                 guard: guard.clone(),

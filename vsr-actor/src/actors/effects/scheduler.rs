@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     actors::{
-        model::{Encoded, Position, bugs::Bug, command::EARLY_RESULT},
+        model::{ActorFormat, Encoded, Position, bugs::Bug, command::EARLY_RESULT},
         state::{
             State,
             effects::{EffectStatus, EffectTable, Kind, PendingEffect},
@@ -48,22 +48,21 @@ pub(in crate::actors) struct Pending {
     pub(super) time: u64,
     /// The active version, if the group takes results in batches.
     pub(super) batch_version: Option<u32>,
-    /// `None` before format 7.
-    pub(super) restored_op: Option<u64>,
-    /// Whether the group has format 2, in which it records attempts.
-    pub(in crate::actors) has_results: bool,
+    /// The number of the first operation after the last restore or force, or 0.
+    pub(super) restored_op: u64,
+    pub(in crate::actors) format: ActorFormat,
 }
 
 impl Pending {
-    pub(in crate::actors) fn of(State { head, has_results, .. }: &State) -> Self {
+    pub(in crate::actors) fn of(State { head, .. }: &State) -> Self {
         Self {
             table: head.effects.clone(),
             pauses: head.pauses.clone(),
             head: head.history.head(),
             time: head.time,
-            batch_version: head.has_format_6.then_some(head.version),
-            restored_op: head.sagas.as_ref().map(|sagas| sagas.restored_op),
-            has_results: *has_results,
+            batch_version: head.format.batches_effect_results().then_some(head.version),
+            restored_op: head.sagas.restored_op,
+            format: head.format,
         }
     }
 }
@@ -162,7 +161,7 @@ impl Tracked {
             Work::Notify
         } else if unreported >= UNREPORTED_MAX {
             Work::SetAside
-        } else if (self.is_inherited || config.at_most_once) && pending.has_results {
+        } else if (self.is_inherited || config.at_most_once) && pending.format.logs_results() {
             Work::AnnouncedAttempt
         } else {
             Work::Attempt

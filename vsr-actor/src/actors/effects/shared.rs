@@ -16,7 +16,8 @@ pub(in crate::actors) struct Shared {
     pub(in crate::actors) replays: Replays,
     pub(in crate::actors) clock: ReplicatedClock,
     pub(in crate::actors) are_turns_held: AtomicBool,
-    pub(in crate::actors) has_format_7: AtomicBool,
+    /// Whether the group's format has sagas.
+    pub(in crate::actors) has_sagas: AtomicBool,
     /// The number of the first operation after the last restore or force, or 0.
     pub(in crate::actors) restored_op: AtomicU64,
     pub(super) counters: AttemptCounters,

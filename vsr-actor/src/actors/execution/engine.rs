@@ -4,7 +4,7 @@ use super::{Committed, SpeculativeState};
 use crate::{
     Commit,
     actors::{
-        model::{ActorId, Encoded, bugs::Bug, value::append},
+        model::{ActorFormat, ActorId, Encoded, bugs::Bug, value::append},
         results::{Cursor, Header, Step},
         state::{ResidentState, record::ActorRecord},
     },
@@ -45,8 +45,8 @@ impl<'a> Engine<'a> {
         append(&Header { distance, writer }, result);
 
         // This needs the version of the previous result, which `Cursor::begin` overwrites.
-        let begins_format_6 = !fork.head.has_format_6 && fork.may_begin_format(6, commit.version);
-        let begins_format_7 = fork.head.sagas.is_none() && fork.may_begin_format(7, commit.version);
+        let begins_format_6 = fork.begins_format(ActorFormat::Six, commit.version);
+        let begins_format_7 = fork.begins_format(ActorFormat::Seven, commit.version);
         if fork.versions.active != commit.version {
             fork.versions = fork.head.versions(writer, commit.version);
         }
@@ -79,7 +79,7 @@ impl<'a> Engine<'a> {
     /// Records when the data ends, if this is the first operation after a restore or a force.
     #[cold]
     fn note_data_end(&mut self, time: u64) {
-        let Some(sagas) = &self.fork.head.sagas else { return };
+        let sagas = &self.fork.head.sagas;
         if sagas.restored_op == self.commit.op.0 {
             let note = ActorId { type_name: sagas.note_of_data_end(time), key: Default::default() };
             self.emit(&Step::Visited((&note).into()));

@@ -23,7 +23,8 @@ impl Engine<'_> {
 
     /// Workflows are left out, because each publishes its end, and expires in the ordinary course of things.
     fn can_follow(&self, type_name: &str) -> bool {
-        self.fork.head.has_format_6 && !self.fork.head.workflows.contains_key(type_name)
+        self.fork.head.format.records_deletions()
+            && !self.fork.head.workflows.contains_key(type_name)
     }
 
     /// A deletion is stored as an event without bytes, which no value is encoded as.

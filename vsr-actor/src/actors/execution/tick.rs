@@ -30,7 +30,8 @@ impl Engine<'_> {
         self.continue_pass(count)?;
 
         let head = &self.fork.head;
-        if self.committed.is_on_disk && head.has_format_6 && head.erasures.next_due <= head.time {
+        if self.committed.is_on_disk && head.format.erases() && head.erasures.next_due <= head.time
+        {
             self.emit(&Step::Command(Command::Erase, &[]));
         }
 

@@ -243,7 +243,8 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// Like [`set_timer`](Self::set_timer), at a point in [replicated time](Self::now). Timers for past times
     /// are due immediately, and fire in the order of those times.
     pub fn set_timer_at(&mut self, name: impl AsRef<str>, time: SystemTime, message: A::Message) {
-        let earliest = if self.call.writer.is_some() { 0 } else { self.call.commit.timestamp + 1 };
+        let earliest =
+            if self.call.format.logs_results() { 0 } else { self.call.commit.timestamp + 1 };
         self.add_timer(name.as_ref(), timestamp(time).max(earliest), 0, &message);
     }
 
@@ -338,7 +339,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         let id = self.call.emit_numbered(|call| {
             Ok(Output::Effect(SmolStr::new_static(E::NAME), call.encode_value(&effect)?))
         });
-        if self.call.sagas.is_some()
+        if self.call.format.records_customers()
             && let Some(key) = effect.fairness_key()
         {
             self.call.outputs.customers.push((id, vsr_core::checksum(key.as_bytes())));
@@ -416,7 +417,7 @@ impl Call<'_> {
     #[cold]
     fn measure_excess(&mut self, output: impl FnOnce(&mut Self) -> Result<Output, Failure>) {
         // In format 1 every replica runs the handler, and an earlier release must get the same failure.
-        if self.writer.is_none() {
+        if !self.format.logs_results() {
             return;
         }
 
@@ -480,7 +481,7 @@ impl Call<'_> {
         value: &T,
         check: impl FnOnce(&[u8]) -> Result<(), Failure>,
     ) -> Result<Encoded, Failure> {
-        if self.writer.is_none() {
+        if !self.format.logs_results() {
             return encode_output(self, value, check);
         }
 

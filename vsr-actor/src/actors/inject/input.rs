@@ -214,7 +214,7 @@ impl<'a> View<'a> {
 
     /// Returns whether the group has committed something in format 2.
     pub fn has_results(self) -> bool {
-        self.0.has_results
+        self.0.has_results()
     }
 
     /// Returns the checksum of an actor's state, if it exists.

@@ -226,7 +226,6 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
                 .map(|(name, had_actors)| (name.to_string(), *had_actors))
                 .collect(),
             workflow_updates: self.catalog.updates(),
-            has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)
         };
 
@@ -244,9 +243,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     }
 
     fn refuses_new_work(&self) -> bool {
-        // The releases that report no shortage cannot run format 7.
-        let has_format_7 = self.state.head.sagas.is_some();
-        crate::encoding::on_disk::refuses_new_work(&self.disk_status, has_format_7)
+        let all_report_shortages = self.state.head.format.reports_shortages();
+        crate::encoding::on_disk::refuses_new_work(&self.disk_status, all_report_shortages)
     }
 }
 

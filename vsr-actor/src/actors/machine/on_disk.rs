@@ -75,7 +75,7 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
 
     fn checkpoint(&mut self) -> Option<Plan> {
         // Until the switch to format 2, the previous release must be able to read every snapshot.
-        let disk = self.disk.as_ref().filter(|_| self.state.has_results)?;
+        let disk = self.disk.as_ref().filter(|_| self.state.has_results())?;
         Some(self.state.checkpoint(&|| Records::new(disk.records_config.clone(), entropy())))
     }
 
@@ -92,7 +92,7 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
     }
 
     fn may_rewrite(&self) -> bool {
-        self.state.head.has_format_6
+        self.state.head.format.erases()
     }
 
     fn erasure(&self) -> Option<u64> {

@@ -180,7 +180,7 @@ impl Search {
         if !state.store.totals.actors.contains_key(&self.type_name) {
             return Ok(Reading::Now(Ok(Candidates::default())));
         }
-        if !state.has_results {
+        if !state.has_results() {
             return Err(Failure::needs_format_2("an index"));
         }
 

@@ -98,7 +98,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     }
 
     fn survey_with(&self, findings: Findings, is_thorough: bool) -> Survey {
-        let upgrades = self.state.has_results && is_thorough;
+        let upgrades = self.state.has_results() && is_thorough;
         // Other definitions cause a pass anyway.
         let compares_keys = upgrades
             && self.guard.is_some()
@@ -118,7 +118,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Checks a restored state at once, unless a replica surveys it. In format 1, a replica that cannot read an actor
     /// would diverge.
     pub(in crate::actors) fn check_restored(&self) -> Result<(), on_disk::Failed> {
-        if self.state.has_results && self.guard.is_some() {
+        if self.state.has_results() && self.guard.is_some() {
             return Ok(());
         }
 
@@ -155,7 +155,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         // A backup must stay usable for the binary that has written it. One that knows none of its types is another program.
         let mut types = self.state.store.totals.actors.keys();
         let is_own = types.len() == 0 || types.any(|name| (Self::BINARY.find)(name).is_ok());
-        if self.state.has_results && VERSION <= self.state.head.version && is_own {
+        if self.state.has_results() && VERSION <= self.state.head.version && is_own {
             tracing::error!(target: "vsr::actors", count = findings.unreadable, "{reason}");
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! Requests between actors, and their answers. Both travel in the queue like any other message.
 
 use super::{
+    ActorFormat,
     error::Failure,
     value::{Encoded, append, decode},
 };
@@ -47,9 +48,9 @@ impl AskHeader {
         outcome: Result<Encoded, Failure>,
         asked_by: u32,
         binary: u32,
-        has_format_6: bool,
+        format: ActorFormat,
     ) -> Self {
-        if asked_by != binary && has_format_6 {
+        if asked_by != binary && format.names_asking_version() {
             Self::LateAnswer { outcome, asked_by }
         } else {
             Self::Answer(outcome)

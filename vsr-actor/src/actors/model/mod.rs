@@ -7,6 +7,7 @@ pub(super) mod caller;
 pub(super) mod clauses;
 pub(super) mod command;
 pub(super) mod error;
+mod format;
 pub(super) mod limits;
 pub(super) mod losses;
 pub(super) mod method;
@@ -21,6 +22,7 @@ pub(super) mod workflow;
 
 pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use error::{ActorError, Failure};
+pub(super) use format::ActorFormat;
 pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
 pub use method::{ActorMethod, MethodReply};
 pub use migration::MigrationRules;

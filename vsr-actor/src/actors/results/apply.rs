@@ -4,7 +4,9 @@ use super::{Before, Change, Frame, Header, Id, Step, wire};
 use crate::{
     Commit, OpNumber, TraceContext,
     actors::{
-        model::{ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode},
+        model::{
+            ActorFormat, ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode,
+        },
         state::{
             Envelope, Parts, ResidentState, State, events::Event, fields::Fields,
             idempotency::Stored, keys, record::ActorRecord, store::Timers, waiting::Cause,
@@ -31,6 +33,7 @@ impl Cursor {
     pub(in crate::actors) fn begin(head: &mut ResidentState, commit: &Commit, writer: u32) -> Self {
         let previous = head.history.head();
         head.begin(commit);
+        head.format.raise_to(ActorFormat::Five);
         head.result_version = Some(commit.version);
         if head.writer.version != writer {
             head.writer.version = writer;
@@ -105,16 +108,16 @@ impl Cursor {
             Step::Trace(trace) => self.trace = trace,
             Step::CancelEffect(id) => head.effects.cancel(id, &self.actor),
             Step::BeginFormat6 => {
-                head.has_format_6 = true;
+                head.format.raise_to(ActorFormat::Six);
                 head.erasures.schedule(head.time);
             }
             Step::BeginFormat7 => {
-                head.sagas = Some(Default::default());
+                head.format.raise_to(ActorFormat::Seven);
                 // Until now, replicas have forgotten it at each restart.
                 head.writer.since = head.time;
             }
             Step::FirstSaga => {
-                head.sagas.get_or_insert_default().types.insert(self.actor.type_name.clone());
+                head.sagas.types.insert(self.actor.type_name.clone());
             }
             Step::Follow(type_name, has_actors) => {
                 head.followed.insert(type_name.into(), has_actors);
@@ -171,7 +174,8 @@ impl State {
         commit: &Commit,
         operation: &[u8],
     ) -> Result<Applied<CommandResult>, String> {
-        self.has_results = true;
+        // A snapshot must keep the first part of a result too, which format 1 cannot.
+        self.head.format.raise_to(ActorFormat::Five);
         let (&frame, bytes) = operation.split_first().unwrap_or((&0, &[]));
 
         // The parts of a result whose primary was replaced end with the next operation.

@@ -51,7 +51,7 @@ impl State {
     pub(in crate::actors) fn budgets(&self) -> [u64; 2] {
         let memory = &self.head.limits;
         let disk = &self.head.disk_limits;
-        if self.is_on_disk && self.has_results {
+        if self.is_on_disk && self.has_results() {
             [disk.idempotency_disk_bytes_max, disk.event_disk_bytes_max]
         } else {
             [memory.idempotency_bytes_max, memory.event_bytes_max]

@@ -325,7 +325,7 @@ impl State {
         let frozen = self.below.as_ref().map_or(&[][..], |below| &below.frozen);
         let newest = self.store.memory() + self.idempotency_keys.bytes + self.events.bytes;
         Unsaved {
-            newest: if self.has_results { newest } else { 0 },
+            newest: if self.has_results() { newest } else { 0 },
             layers: frozen.len(),
             behind_first: frozen.iter().skip(1).map(|layer| layer.memory()).sum(),
         }
@@ -397,7 +397,8 @@ mod tests {
         let actor = ActorId { key: "busy".into(), type_name: "probe".into() };
         let bytes = |round: u8| (0..=255).chain(0..=255).chain([round]).collect::<Vec<u8>>();
 
-        let mut state = State { has_results: true, ..State::default() };
+        let mut state = State::default();
+        state.head.format = crate::actors::model::ActorFormat::Five;
         Arc::make_mut(&mut state.store).write(&actor, &bytes(0), true);
         state.checkpoint(&create)().unwrap().publish();
         state.release();

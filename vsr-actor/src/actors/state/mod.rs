@@ -106,14 +106,17 @@ pub(super) struct State {
     pub(super) below: Option<Arc<layers::LowerLayers>>,
     /// Whether checkpoints go to a disk, whose limits then apply.
     pub(super) is_on_disk: bool,
-    /// Whether a result was ever applied.
-    pub(super) has_results: bool,
     pub(super) parts: Option<Parts>,
     /// The type of the actor that the last result has ended with. It only saves work, and is not stored.
     pub(super) usual_type: smol_str::SmolStr,
 }
 
 impl State {
+    /// Whether a result was ever applied, which ends format 1.
+    pub(super) fn has_results(&self) -> bool {
+        self.head.format.logs_results()
+    }
+
     /// Returns when the next tick is due. With `redefines`, this binary has other indexes than the state.
     pub(super) fn next_tick(&self, redefines: bool) -> Option<u64> {
         let head = &self.head;
@@ -121,9 +124,9 @@ impl State {
         let expiry = self.next_key_expiry();
 
         let is_indexed = head.indexes.passes.is_empty() && !redefines;
-        let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
+        let pass = (self.has_results() && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
 
-        let erases = self.is_on_disk && head.has_format_6;
+        let erases = self.is_on_disk && head.format.erases();
         let erasure = erases.then(|| head.erasures.next_tick(head.last_tick));
 
         let due = delivery
@@ -139,7 +142,7 @@ impl State {
 
     /// Returns when a queued message or a timer is due.
     fn next_delivery(&self) -> Option<u64> {
-        let is_paused = !self.has_results && self.head.has_too_many_dead_letters();
+        let is_paused = !self.has_results() && self.head.has_too_many_dead_letters();
         if is_paused {
             return None;
         }
@@ -160,7 +163,7 @@ impl State {
 
     /// Returns the number that `dead_letters_max` limits. Format 1 does not count by type.
     pub(super) fn limited_dead_letters(&self) -> u64 {
-        if self.has_results {
+        if self.has_results() {
             self.head.most_letters_of_a_type()
         } else {
             self.head.dead_letters.len()

@@ -15,8 +15,8 @@ use super::{
 use crate::{
     Commit, TraceContext,
     actors::model::{
-        ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug, command::Command,
-        limits::OVERFLOW_FACTOR, workflow::WorkflowCounts,
+        ActorFormat, ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug,
+        command::Command, limits::OVERFLOW_FACTOR, workflow::WorkflowCounts,
     },
 };
 use smol_str::SmolStr;
@@ -37,9 +37,8 @@ pub(in crate::actors) struct ResidentState {
     pub(in crate::actors) version: u32,
     /// The version that was active at the last result, if there was one.
     pub(in crate::actors) result_version: Option<u32>,
-    pub(in crate::actors) has_format_6: bool,
-    /// `None` before format 7.
-    pub(in crate::actors) sagas: Option<SagaTable>,
+    pub(in crate::actors) format: ActorFormat,
+    pub(in crate::actors) sagas: SagaTable,
     pub(in crate::actors) pauses: Pauses,
     pub(in crate::actors) writer: Writer,
     pub(in crate::actors) erasures: Erasures,
@@ -76,21 +75,21 @@ impl ResidentState {
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
             self.effects.set_restored(!Bug::RunAfterRestore.is_planted());
-            if let Some(sagas) = &mut self.sagas {
-                sagas.note_restore(commit.op.0, &self.workflows);
+            if self.format.has_sagas() {
+                self.sagas.note_restore(commit.op.0, &self.workflows);
             }
         }
     }
 
     /// Returns the time up to which the sagas have all that their receivers have seen. That does not advance during a hold.
     pub(in crate::actors) fn reconciled_until(&self) -> u64 {
-        let held = self.sagas.as_ref().filter(|sagas| sagas.is_held);
-        held.and_then(SagaTable::data_end).unwrap_or(self.time)
+        let data_end = if self.sagas.is_held { self.sagas.data_end() } else { None };
+        data_end.unwrap_or(self.time)
     }
 
     /// Whether there are sagas that an operator must release.
     pub(in crate::actors) fn holds_sagas(&self) -> bool {
-        let Some(sagas) = &self.sagas else { return false };
+        let sagas = &self.sagas;
         // The next saga would wait, which the operator must learn before a customer does.
         let holds_next =
             sagas.holds(u64::MAX) && self.workflows.keys().any(|name| sagas.types.contains(name));
@@ -216,7 +215,7 @@ impl ResidentState {
         writer: Option<u32>,
     ) -> u64 {
         match command {
-            Command::Claim if self.sagas.is_some() => return self.history.head().op,
+            Command::Claim if self.format.numbers_claims() => return self.history.head().op,
             Command::Call { .. } | Command::Claim | Command::Delete { .. } => {}
 
             Command::FinishEffect { id, type_name } => {
@@ -262,7 +261,7 @@ impl ResidentState {
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
 
-            Command::Erase if self.has_format_6 => {
+            Command::Erase if self.format.erases() => {
                 return self.erasures.begin(self.time, self.history.head());
             }
             Command::Erase
@@ -275,9 +274,7 @@ impl ResidentState {
 
             Command::ReleaseSagas => {
                 let were_held = self.holds_sagas();
-                if let Some(sagas) = &mut self.sagas {
-                    sagas.is_held = false;
-                }
+                self.sagas.is_held = false;
                 return were_held.into();
             }
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     TraceContext,
-    actors::model::{ActorId, Encoded, Position},
+    actors::model::{ActorFormat, ActorId, Encoded, Position},
 };
 use bincode::{config::standard, serde::decode_from_std_read};
 use serde::{Deserialize, Serialize, Serializer, de::DeserializeOwned, ser::SerializeSeq};
@@ -79,16 +79,16 @@ impl State {
     pub(in crate::actors) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let to = &mut BufWriter::with_capacity(BUFFER_BYTES, to);
         to.write_all(&MAGIC)?;
-        to.write_all(&[self.snapshot_format()])?;
-
         let head = &self.head;
+        to.write_all(&[head.format.number()])?;
+
         self.write_counters(to)?;
         put(&self.store, to)?;
         head.write_backlog(to)?;
         put(&self.idempotency_keys, to)?;
         put(&self.events, to)?;
 
-        if self.has_results {
+        if head.format >= ActorFormat::Five {
             // Format 2.
             head.write_additions(to)?;
             put(&head.waiting, to)?;
@@ -106,12 +106,12 @@ impl State {
             put(&List(ring.len(), || ring.iter().map(|(_, event)| event.time)), to)?;
         }
 
-        if head.has_format_6 {
+        if head.format >= ActorFormat::Six {
             put(&head.erasures, to)?;
             put(&head.followed, to)?;
         }
-        if let Some(sagas) = &head.sagas {
-            put(sagas, to)?;
+        if head.format >= ActorFormat::Seven {
+            put(&head.sagas, to)?;
             put(&head.pauses, to)?;
             put(&head.writer, to)?;
             let facts = || head.effects.iter().map(|effect| effect.facts);
@@ -125,7 +125,7 @@ impl State {
         let from = &mut BufReader::with_capacity(BUFFER_BYTES, from);
         let format = read_header(from)?;
 
-        let mut state = Self { has_results: format >= 2, ..Self::default() };
+        let mut state = Self::default();
         state.read_counters(from)?;
         state.store = take(from)?;
         let backlog: Backlog = take(from)?;
@@ -136,32 +136,32 @@ impl State {
         let mut additions = Additions::default();
         let mut event_times = Vec::new();
         let mut facts = Vec::new();
-        if format >= 2 {
+        if format >= ActorFormat::Two {
+            head.format = format.max(ActorFormat::Five);
             head.result_version = Some(head.version);
             head.writer.version = head.version;
             additions = take(from)?;
             head.waiting = take(from)?;
             state.parts = take(from)?;
         }
-        if format >= 3 {
+        if format >= ActorFormat::Three {
             head.disk_limits = take(from)?;
             Arc::make_mut(&mut state.store).totals = take(from)?;
         }
-        if format >= 4 {
+        if format >= ActorFormat::Four {
             head.workflows = take(from)?;
         }
-        if format >= 5 {
+        if format >= ActorFormat::Five {
             head.time = take(from)?;
             head.indexes = take(from)?;
             event_times = take(from)?;
         }
-        if format >= 6 {
-            head.has_format_6 = true;
+        if format >= ActorFormat::Six {
             head.erasures = take(from)?;
             head.followed = take(from)?;
         }
-        if format >= 7 {
-            head.sagas = Some(take(from)?);
+        if format >= ActorFormat::Seven {
+            head.sagas = take(from)?;
             head.pauses = take(from)?;
             head.writer = take(from)?;
             facts = take(from)?;
@@ -172,18 +172,6 @@ impl State {
         state.events.finish_restore(event_times);
         Arc::make_mut(&mut state.idempotency_keys).finish_restore();
         Ok(state)
-    }
-
-    fn snapshot_format(&self) -> u8 {
-        if !self.has_results {
-            1
-        } else if self.head.sagas.is_some() {
-            7
-        } else if self.head.has_format_6 {
-            6
-        } else {
-            5
-        }
     }
 
     fn write_counters(&self, to: &mut impl Write) -> io::Result<()> {
@@ -266,19 +254,17 @@ impl ResidentState {
 }
 
 /// Checks the header of a snapshot, and returns its format.
-fn read_header(from: &mut impl Read) -> Result<u8, String> {
+fn read_header(from: &mut impl Read) -> Result<ActorFormat, String> {
     let mut header = [0; MAGIC.len() + 1];
     if from.read_exact(&mut header).is_err() || !header.starts_with(&MAGIC) {
         return Err("the state was not written by `Actors`: check the data directory".into());
     }
 
-    let [.., format] = header;
-    if !(1..=7).contains(&format) {
-        return Err(format!(
-            "the actors have format {format}, but this binary reads 1 to 7: upgrade it"
-        ));
-    }
-    Ok(format)
+    let [.., number] = header;
+    ActorFormat::from_number(number).ok_or_else(|| {
+        let latest = ActorFormat::LATEST.number();
+        format!("the actors have format {number}, but this binary reads 1 to {latest}: upgrade it")
+    })
 }
 
 /// A list with this length, which is written without a copy of it in memory.

@@ -1,7 +1,7 @@
 //! The numbers that describe a group's actors.
 
 use crate::actors::{
-    model::{ActorLimits, DiskLimits, Position, workflow::WorkflowCounts},
+    model::{ActorFormat, ActorLimits, DiskLimits, Position, workflow::WorkflowCounts},
     state::{
         ResidentState, State,
         indexes::{IndexStats, NEEDS_OPERATOR},
@@ -107,6 +107,19 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// Returns the group's format. It travels as flags, which the clients of earlier releases know.
+    pub(in crate::actors) fn format(&self) -> ActorFormat {
+        if self.has_format_7 {
+            ActorFormat::Seven
+        } else if self.has_format_6 {
+            ActorFormat::Six
+        } else if self.has_results {
+            ActorFormat::Five
+        } else {
+            ActorFormat::One
+        }
+    }
+
     pub(in crate::actors) fn of(state: &State) -> Self {
         let head = &state.head;
         let totals = &state.store.totals;
@@ -133,7 +146,8 @@ impl Stats {
             indexes: head.indexes.stats(),
             migrations: migrations.collect(),
             queued_messages: head.queue.len() + head.waiting.messages.len(),
-            has_format_7: head.sagas.is_some(),
+            has_format_6: head.format >= ActorFormat::Six,
+            has_format_7: head.format >= ActorFormat::Seven,
             paused_code: head.pauses.paused().collect(),
             sagas_held: head.holds_sagas(),
             possible_losses: possible_losses(head),
@@ -147,12 +161,12 @@ impl Stats {
             effects_held_after_restore: head.effects.is_restored,
             held_effect_types: head.effects.holds.names.iter().map(SmolStr::to_string).collect(),
             effect_types: effect_types.collect(),
-            has_results: state.has_results,
+            has_results: state.has_results(),
             idempotency_keys,
             idempotency_bytes,
             events,
             event_bytes,
-            is_on_disk: state.is_on_disk && state.has_results,
+            is_on_disk: state.is_on_disk && state.has_results(),
             stored_bytes: state.stored_bytes(),
             disk_limits: head.disk_limits,
             messages_total: head.handled,

@@ -251,10 +251,10 @@ pub(in crate::actors) struct SagaDecision {
 }
 
 impl Decision {
-    /// Leaves out what release 0.1.4 cannot read, unless the group has format 7.
-    pub(in crate::actors) fn for_format(self, has_format_7: bool) -> Result<Self, String> {
+    /// Leaves out what release 0.1.4 cannot read, unless the group's format has sagas.
+    pub(in crate::actors) fn for_format(self, has_sagas: bool) -> Result<Self, String> {
         match self.saga {
-            _ if has_format_7 => Ok(self),
+            _ if has_sagas => Ok(self),
             Some(_) => Err(NEEDS_FORMAT_7.into()),
             None => Ok(Self { tied_calls: Vec::new(), has_loose_step: false, ..self }),
         }

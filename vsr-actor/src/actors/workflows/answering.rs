@@ -99,7 +99,7 @@ impl ActorSystem {
     /// [`UpdateUnanswered`](crate::RequestError::UpdateUnanswered). It stays queued until the saga
     /// continues. Repeat it only with the same idempotency key, which then returns its reply.
     pub async fn release_sagas(&self) -> Result<bool, ActorError> {
-        if !self.stats().await?.has_format_7 {
+        if !self.stats().await?.format().has_sagas() {
             return Ok(false);
         }
         Ok(self.execute(Command::ReleaseSagas).await? > 0)

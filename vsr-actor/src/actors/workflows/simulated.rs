@@ -85,19 +85,18 @@ impl WorkflowCode {
 
         let replay = Replay::of(&self.code, self.deployed, &effect.actor, &stored);
         let stuck = replay.as_ref().err().cloned();
-        let control =
-            match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay) {
-                (Ok(turn), _, replay) => turn.decided(replay.and_then(|replay| {
-                    replay.decision(&turn).for_format(view.0.head.sagas.is_some())
-                })),
-                (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
-                (_, Ok(step), Ok(_)) => {
-                    let gave_up =
-                        |reason| WorkflowError::GaveUp { step: effect.name().into(), reason };
-                    step.done(output(&step.key).map_err(gave_up), Attempts::default())
-                }
-                _ => unreachable!("a workflow has only turns and steps"),
-            };
+        let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay)
+        {
+            (Ok(turn), _, replay) => turn.decided(replay.and_then(|replay| {
+                replay.decision(&turn).for_format(view.0.head.format.has_sagas())
+            })),
+            (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
+            (_, Ok(step), Ok(_)) => {
+                let gave_up = |reason| WorkflowError::GaveUp { step: effect.name().into(), reason };
+                step.done(output(&step.key).map_err(gave_up), Attempts::default())
+            }
+            _ => unreachable!("a workflow has only turns and steps"),
+        };
         (Some(control.into_message()), stuck)
     }
 

@@ -195,7 +195,7 @@ impl ActorSystem {
     }
 
     async fn queues_updates(&self) -> Result<bool, ActorError> {
-        if !self.queues_updates.load(Relaxed) && self.stats().await?.has_format_7 {
+        if !self.queues_updates.load(Relaxed) && self.stats().await?.format().queues_updates() {
             self.queues_updates.store(true, Relaxed);
         }
         Ok(self.queues_updates.load(Relaxed))

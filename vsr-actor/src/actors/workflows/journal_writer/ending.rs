@@ -79,7 +79,7 @@ impl JournalWriter<'_, '_> {
         }
 
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, count, "a workflow has ended with unread signals");
-        if self.call.sagas.is_some() {
+        if self.call.format.records_possible_losses() {
             let loss = &mut self.safeguards.declared.possible_loss;
             *loss = Some(loss.take().map_or(UNREAD.into(), |other| format!("{other}; {UNREAD}")));
         }
@@ -112,7 +112,8 @@ impl JournalWriter<'_, '_> {
         };
 
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, reason, "a failed workflow may have left work half done");
-        self.safeguards.declared.possible_loss = self.call.sagas.map(|_| reason.into());
+        self.safeguards.declared.possible_loss =
+            self.call.format.records_possible_losses().then(|| reason.into());
     }
 
     /// Whether a receiver may still be working for this workflow.
@@ -166,7 +167,7 @@ impl JournalWriter<'_, '_> {
             }
             _ => return Ok(false),
         };
-        if !self.call.has_format_6 {
+        if !self.call.format.resolves_workflows() {
             return Err(Failure::NeedsFormat6 { feature: "resolving a workflow".into() });
         }
 
@@ -182,7 +183,7 @@ impl JournalWriter<'_, '_> {
             self.end(Err("an operator has deleted the workflow".into()));
         }
         // The next workflow with this key is new work, so its steps need other keys.
-        if self.rules.has_unique_keys && self.call.has_format_6 {
+        if self.rules.has_unique_keys && self.call.format.seeds_workflows() {
             self.safeguards.deletions += 1;
         }
         self.forget();

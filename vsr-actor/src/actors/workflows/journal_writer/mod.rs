@@ -196,7 +196,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             ..Progress::default()
         };
 
-        if self.call.has_format_6 {
+        if self.call.format.seeds_workflows() {
             // A restored group draws another run, so the seed comes from elsewhere if it can.
             let seed = match starter {
                 _ if self.rules.has_unique_keys => {
@@ -212,7 +212,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             self.safeguards.state = (self.rules.has_updates)().then(Default::default);
             self.append_uncounted(&Entry::Seed(seed), 0);
         }
-        if self.call.sagas.is_some() {
+        if self.call.format.has_sagas() {
             let start_op = starter.start_op().unwrap_or(self.call.commit.op.0);
             self.safeguards.declared.start_op = start_op;
             self.safeguards.declared.customer = self.rules.customer;

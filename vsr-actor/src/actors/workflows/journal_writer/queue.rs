@@ -36,7 +36,10 @@ impl JournalWriter<'_, '_> {
 
     /// Returns the milliseconds for which an update can wait, or `None` if the group can have no queue.
     pub(super) fn patience_max(&self) -> Option<u64> {
-        self.call.sagas?;
+        if !self.call.format.queues_updates() {
+            return None;
+        }
+
         let half = self.call.limits.idempotency_retention / 2;
         (half >= READING_TIME).then(|| milliseconds(half))
     }

@@ -6,7 +6,6 @@
 use super::JournalWriter;
 use crate::actors::{
     model::clauses::Clause,
-    state::sagas::SagaTable,
     workflow_data::{
         control::{Command, Control, Decision},
         declarations::PlannedOperation,
@@ -20,12 +19,11 @@ use crate::actors::{
 impl JournalWriter<'_, '_> {
     /// Whether the workflow is from before the last restore or force.
     pub(super) fn is_restored(&self) -> bool {
-        self.call.sagas.is_some_and(|sagas| self.safeguards.declared.start_op < sagas.restored_op)
+        self.safeguards.declared.start_op < self.call.sagas.restored_op
     }
 
     pub(super) fn is_under_hold(&self) -> bool {
-        self.call.sagas.is_some_and(|sagas| sagas.holds(self.safeguards.declared.start_op))
-            && self.progress.is_unfinished()
+        self.call.sagas.holds(self.safeguards.declared.start_op) && self.progress.is_unfinished()
     }
 
     pub(super) fn is_held(&self) -> bool {
@@ -45,7 +43,7 @@ impl JournalWriter<'_, '_> {
     /// Makes a step a repeat if the lost run may have sent it, so that its key's lifetime counts from the backup.
     pub(super) fn date_back(&self, terms: &mut Terms) {
         if self.safeguards.declared.may_have_run && terms.role != Role::Independent {
-            let data_end = self.call.sagas.and_then(SagaTable::data_end);
+            let data_end = self.call.sagas.data_end();
             let earliest = data_end.map_or(self.progress.started_at, |time| time / MILLISECOND);
             terms.first_requested_at.get_or_insert(earliest);
         }

@@ -30,7 +30,7 @@ impl JournalWriter<'_, '_> {
         if !self.is_saga() {
             let type_name = &self.call.actor.type_name;
             self.call.outputs.is_first_saga =
-                self.call.sagas.is_some_and(|sagas| !sagas.types.contains(type_name));
+                self.call.format.has_sagas() && !self.call.sagas.types.contains(type_name);
             self.safeguards.declared.is_saga = true;
             // The second entry marks the current rules, in a way that release 0.1.5 can read.
             self.append_uncounted(&Entry::Saga, 0);

@@ -86,8 +86,8 @@ impl JournalWriter<'_, '_> {
         after: StoredState,
         arrived_at: u64,
     ) -> Result<(), Failure> {
-        let has_format_7 = self.call.sagas.is_some();
-        let entry = if has_format_7 {
+        let stores_differences = self.call.format.stores_state_differences();
+        let entry = if stores_differences {
             let last = self.safeguards.inbox.last_state.as_deref().unwrap_or_default();
             Entry::UpdateDifference(name, StateDifference::new(last, before, &after))
         } else {
@@ -99,7 +99,7 @@ impl JournalWriter<'_, '_> {
         self.take_room_for_input(bytes.len(), 0)?;
         self.feed_encoded(arrived_at, &bytes);
 
-        self.safeguards.inbox.last_state = has_format_7.then(|| after.value.clone());
+        self.safeguards.inbox.last_state = stores_differences.then(|| after.value.clone());
         self.safeguards.state = Some(after);
         Ok(())
     }

@@ -59,7 +59,7 @@ pub(super) fn take_next_turn(
 
     let decision = run_code(&job.effect.actor, || {
         replay.guess(id, value.clone(), time)?;
-        replay.decision(&turn).for_format(shared.has_format_7.load(Relaxed))
+        replay.decision(&turn).for_format(shared.has_sagas.load(Relaxed))
     });
     // The estimate lags, and `cx.now()` must not come before the end of the step.
     if replay.has_read_time() {

@@ -127,9 +127,9 @@ impl WorkflowFunction {
         #[cfg(feature = "inject")]
         super::simulated::note_turn(actor, turn.run, &replay);
 
-        let has_format_7 = shared.has_format_7.load(Relaxed);
+        let has_sagas = shared.has_sagas.load(Relaxed);
         let decision =
-            fed.and_then(|()| run_code(actor, || replay.decision(&turn).for_format(has_format_7)));
+            fed.and_then(|()| run_code(actor, || replay.decision(&turn).for_format(has_sagas)));
         if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.forget(turn.run);
         }
