@@ -85,6 +85,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod actors;
+mod codec;
 
 pub use vsr_core;
 pub use vsr_core::{
@@ -126,7 +127,7 @@ pub use vsr_replica::pki;
 #[doc(hidden)]
 pub use vsr_replica::{doc_example, encoding};
 
-use vsr_replica::internal::{codec, guard, telemetry, util};
+use vsr_replica::internal::{guard, telemetry, util};
 
 /// Makes the marked methods of an `impl` block an [actor](actors::Actor).
 ///

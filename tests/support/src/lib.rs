@@ -9,6 +9,7 @@ pub mod browser;
 pub mod certificates;
 mod directory;
 mod disk;
+mod message_pack;
 mod network;
 mod process;
 mod process_group;
@@ -20,6 +21,7 @@ pub mod web;
 
 pub use directory::Directory;
 pub use disk::{Disk, Fault};
+pub use message_pack::message_pack;
 pub use network::{free_ports, get, http, probe_port};
 pub use process::{Process, command};
 pub use process_group::{Ports, ProcessGroup};

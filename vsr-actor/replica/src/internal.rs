@@ -30,14 +30,12 @@ pub fn test_commit(op: OpNumber, timestamp: u64, seed: u64, version: u32) -> Com
 }
 
 pub mod codec {
-    //! Encodes stored values, and compares their types between releases.
+    //! Encodes and decodes stored values, and reads them without their types.
 
     pub use crate::codec::{
-        Difference, Ignored, MARK, Marker, Rewrite, Rewritten, Writer, are_permutations,
-        changed_field, decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
-        encode_unmarked_leniently, lost_field, lost_field_except, lost_variant, lost_zero,
-        map_entries, narrowed_field, sample, unknown_field, with_unknown_fields,
-        without_unknown_defaults, write_bincode,
+        Ignored, MARK, decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
+        encode_unmarked_leniently, lost_field, lost_field_where, message_pack, sample,
+        with_stack_for, write_bincode,
     };
 
     /// Returns the error for bytes that are not a `T`.

@@ -6,28 +6,24 @@
 //! Several serde attributes make `Serialize` and `Deserialize` disagree: some always, some for certain
 //! values, and some without an error. A value therefore makes a [`round_trip`] before anything depends on its
 //! bytes. That costs several times as much as encoding, so it runs once per case of a type ([`verified`]).
+//!
+//! Only actors use [`in_place`] and [`sorted`]. They are here because they plug into the wrappers around serde, which
+//! would otherwise have to be exported. What actors do with encoded bytes is in the `codec` of `vsr-actor`.
 
 mod bulk;
-mod carried_fields;
-mod changed_structs;
-mod contents;
-mod defaults;
 mod description;
 mod deserializer;
-mod difference;
 mod error;
-mod field_paths;
 mod formats;
 mod ignored;
 mod in_place;
 mod layout;
 mod lost_fields;
+pub mod message_pack;
 mod named;
 mod nesting;
 mod read_observer;
 mod read_trace;
-mod removals;
-mod renamed_fields;
 mod round_trip;
 mod serializer;
 mod sorted;
@@ -38,23 +34,16 @@ mod strings;
 mod tests;
 mod type_number;
 mod unnamed;
-mod unread_fields;
 mod verified;
 
-pub use carried_fields::with_unknown_fields;
-pub use defaults::{Marker, lost_zero, without_unknown_defaults};
 pub(crate) use description::Description;
-pub use difference::Difference;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
 pub use formats::write_bincode;
 pub use ignored::Ignored;
 pub(crate) use layout::Layout;
 pub(crate) use lost_fields::missing_field;
-pub use lost_fields::{
-    Rewrite, are_permutations, changed_field, lost_field, lost_field_except, lost_variant,
-    map_entries, narrowed_field, unknown_field,
-};
+pub use lost_fields::{lost_field, lost_field_where};
 pub use named::{
     MARK, decode_unmarked, encode_unmarked, encode_unmarked_checked, encode_unmarked_leniently,
     sample,
@@ -62,9 +51,8 @@ pub use named::{
 pub(crate) use named::{
     MARK_BYTES, decode_named, encode_named, is_named, named_schema, restore_named,
 };
-pub use renamed_fields::Writer;
+pub use nesting::with_stack_for;
 pub use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
-pub use unread_fields::Rewritten;

@@ -96,7 +96,7 @@ pub(super) fn on_large_stack<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `work` on a stack that is large enough to walk MessagePack of this size. A small value needs no system call.
-pub(super) fn with_stack_for<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+pub fn with_stack_for<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     const LEVEL_BYTES: usize = 4 << 10;
     let has_room = stacker::remaining_stack()
         .is_some_and(|left| left / LEVEL_BYTES > bytes + SHALLOW as usize);

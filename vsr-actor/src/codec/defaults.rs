@@ -5,10 +5,11 @@
 //! counts as unset if it is nil, zero, `false` or empty, because released data has no marks for those.
 
 use super::{
+    changed_values::Rewrite,
     field_paths::{Field, Path, fields_of, parent, paths_of, place_of, shown_path},
-    lost_fields::{Rewrite, are_permutations, encoded, is_empty, parse},
-    nesting::with_stack_for,
+    message_pack::{are_permutations, encoded, is_empty, parse},
     removals::is_removed,
+    with_stack_for,
 };
 use rmpv::ValueRef;
 use std::{collections::HashSet, ops::Range};
@@ -46,17 +47,16 @@ impl Mark {
 }
 
 /// What the marks need to know about the type that has written a value.
-#[expect(missing_debug_implementations, reason = "it holds only functions")]
-pub struct Marker<'a> {
+pub(crate) struct Marker<'a> {
     /// Decodes a value with that type, and encodes it again.
-    pub rewrite: Rewrite,
+    pub(crate) rewrite: Rewrite,
     /// Tells the names of fields and variants from the keys of maps, which are encoded alike.
-    pub is_name: &'a dyn Fn(&str) -> bool,
+    pub(crate) is_name: &'a dyn Fn(&str) -> bool,
 }
 
 impl Marker<'_> {
     /// Marks the fields that a reader would misjudge by whether they are empty.
-    pub fn mark_message(&self, bytes: &[u8]) -> Vec<u8> {
+    pub(crate) fn mark_message(&self, bytes: &[u8]) -> Vec<u8> {
         self.mark(bytes, &[], |has_default, value| match (has_default, is_empty(value)) {
             (true, false) => Some(Mark::Default),
             (false, true) => Some(Mark::Set),
@@ -65,7 +65,7 @@ impl Marker<'_> {
     }
 
     /// Marks the new fields that have their defaults, so that a reader need not carry them along.
-    pub fn mark_state(&self, bytes: &[u8], previous: &[u8]) -> Vec<u8> {
+    pub(crate) fn mark_state(&self, bytes: &[u8], previous: &[u8]) -> Vec<u8> {
         self.mark(bytes, previous, |has_default, _| has_default.then_some(Mark::Default))
     }
 
@@ -150,7 +150,11 @@ fn with_marks(bytes: &[u8], mut marks: Vec<(Range<usize>, Mark)>) -> Vec<u8> {
 }
 
 /// Removes the fields that `known` lacks, and that their writer would fill in again. Returns `None` if there are none.
-pub fn without_unknown_defaults(removed: &[&str], stored: &[u8], known: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn without_unknown_defaults(
+    removed: &[&str],
+    stored: &[u8],
+    known: &[u8],
+) -> Option<Vec<u8>> {
     if !Mark::Default.may_be_in(stored) {
         return None;
     }
@@ -196,7 +200,7 @@ fn remove_fields(value: &mut ValueRef<'_>, is_unwanted: &dyn Fn(&ValueRef<'_>) -
 }
 
 /// Returns the path of an empty field in `stored` that is marked as set, and that `known` lacks.
-pub fn lost_zero(stored: &[u8], known: &[u8]) -> Option<String> {
+pub(crate) fn lost_zero(stored: &[u8], known: &[u8]) -> Option<String> {
     if !Mark::Set.may_be_in(stored) {
         return None;
     }

@@ -3,10 +3,11 @@
 
 use super::{
     changed_structs::{ChangedStruct, changed_structs},
+    changed_values::{Rewrite, TRIALS_MAX, with_nonsense_at},
     field_paths::{Field, Path, shown_path},
-    lost_fields::{Rewrite, TRIALS_MAX, are_permutations, is_empty, parse, with_nonsense_at},
-    nesting::with_stack_for,
+    message_pack::{are_permutations, is_empty, parse},
     removals::is_removed,
+    with_stack_for,
 };
 use rmpv::ValueRef;
 use std::collections::{BTreeMap, HashMap};
@@ -16,23 +17,23 @@ const SHAPES_MAX: usize = 8;
 
 /// A stored value, and what a type makes of it.
 #[derive(Clone, Copy, Debug)]
-pub struct Rewritten<'a> {
+pub(crate) struct Rewritten<'a> {
     /// The bytes as they were stored.
-    pub stored: &'a [u8],
+    pub(crate) stored: &'a [u8],
     /// The result of `rewrite` for them.
-    pub rewritten: &'a [u8],
+    pub(crate) rewritten: &'a [u8],
     /// Decodes a value as the type, and encodes it again.
-    pub rewrite: Rewrite,
+    pub(crate) rewrite: Rewrite,
 }
 
 impl<'v> Rewritten<'v> {
     /// Returns the path of an unread field, unless it is nil or within one of the `removed`.
-    pub fn unread_field(self, removed: &[&str]) -> Option<String> {
+    pub(crate) fn unread_field(self, removed: &[&str]) -> Option<String> {
         self.find_unread(&|path, value| *value != ValueRef::Nil && !is_removed(removed, path))
     }
 
     /// Whether an unread field has a value other than nil, zero or an empty one.
-    pub fn has_unread_value(self) -> bool {
+    pub(crate) fn has_unread_value(self) -> bool {
         self.find_unread(&|_, value| !is_empty(value)).is_some()
     }
 

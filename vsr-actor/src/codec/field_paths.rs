@@ -1,6 +1,6 @@
 //! Lists the fields of an encoded value by their paths.
 
-use super::lost_fields::{parse, shown, text_of};
+use super::message_pack::{parse, shown, text_of};
 use rmpv::ValueRef;
 use std::{
     collections::{BTreeMap, HashSet},

@@ -4,17 +4,17 @@ use super::{
     changed_structs::{ChangedStruct, changed_structs},
     defaults::is_marked_default,
     field_paths::{Field, Path, shown_path},
-    lost_fields::{is_empty, parse},
-    nesting::with_stack_for,
+    message_pack::{is_empty, parse},
     removals::{declares, is_removed},
     unread_fields::Rewritten,
+    with_stack_for,
 };
 use rmpv::ValueRef;
 use std::collections::BTreeSet;
 
 /// How the writer of a value relates to the binary that reads it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Writer {
+pub(crate) enum Writer {
     /// The reader can declare what it has removed since. A default in any struct casts doubt, because a field may have moved.
     NotLater,
     /// The writer may have added a field, and removed another. Only a default in the same struct casts doubt, and only on
@@ -24,7 +24,7 @@ pub enum Writer {
 
 impl Rewritten<'_> {
     /// Returns the path of an unread field that is set and not `removed`, and that a default may have replaced.
-    pub fn renamed_field(self, removed: &[&str], writer: Writer) -> Option<String> {
+    pub(crate) fn renamed_field(self, removed: &[&str], writer: Writer) -> Option<String> {
         with_stack_for(self.stored.len().max(self.rewritten.len()), || {
             let before = parse(self.stored)?;
             let after = parse(self.rewritten)?;

@@ -2,9 +2,8 @@
 //!
 //! It follows maps and lists, because a search for equal bytes loses its place among many similar elements.
 
-use super::nesting::{READ_MAX, with_stack_for};
+use super::{message_pack::take_value, with_stack_for};
 use foldhash::HashMap;
-use rmpv::decode::read_value_ref_with_max_depth;
 use serde::{Deserialize, Serialize};
 
 /// Deeper values are compared as plain bytes, because each level reads its parts again.
@@ -15,7 +14,7 @@ const SHARED_BYTES_MIN: usize = 5;
 
 /// It has no pieces if the values are equal.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Difference(Vec<Piece>);
+pub(crate) struct Difference(Vec<Piece>);
 
 /// New bytes, followed by a range of the old value.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,7 +26,7 @@ struct Piece {
 
 impl Difference {
     /// Returns what turns `old` into `new`.
-    pub fn between(old: &[u8], new: &[u8]) -> Self {
+    pub(crate) fn between(old: &[u8], new: &[u8]) -> Self {
         if old == new {
             return Self::default();
         }
@@ -39,7 +38,7 @@ impl Difference {
     }
 
     /// Returns the new value, or `None` if `old` is too short to be the old one.
-    pub fn apply(&self, old: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn apply(&self, old: &[u8]) -> Option<Vec<u8>> {
         if self.0.is_empty() {
             return Some(old.to_vec());
         }
@@ -82,12 +81,6 @@ fn split(bytes: &[u8]) -> Option<(&[u8], Vec<Part<'_>>)> {
         parts.push(Part { key, value: take_value(&mut rest)? });
     }
     Some((header, parts))
-}
-
-fn take_value<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let start = *rest;
-    read_value_ref_with_max_depth(rest, READ_MAX as usize).ok()?;
-    Some(&start[..start.len() - rest.len()])
 }
 
 /// Splits a text behind its length, which changes with almost every edit.
@@ -194,7 +187,7 @@ impl Writer<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::encode_sorted;
+    use crate::codec::{decode_unmarked, encode_sorted};
     use std::collections::{HashMap, HashSet};
     use vsr_test_support::Random;
 
@@ -227,7 +220,7 @@ mod tests {
         let mut old = encode_sorted(&State::default()).unwrap();
         for round in 0..700 {
             // Decoding gives each hash map another order.
-            let mut state = rmp_serde::from_slice(&old).unwrap();
+            let (mut state, _) = decode_unmarked(&old).unwrap();
             edit(&mut state, &mut random);
             let new = encode_sorted(&state).unwrap();
 

@@ -1,7 +1,7 @@
 //! Recognises a value by its content, because a set or a map has another order each time that it is encoded.
 
-use super::lost_fields::{encoded, field_names, text_of};
-use crate::util::random::mix;
+use super::message_pack::{encoded, field_names, text_of};
+use crate::util::mix;
 use rmpv::ValueRef;
 use std::collections::{HashMap, HashSet, VecDeque};
 

@@ -6,7 +6,7 @@
 use super::{
     contents::{content, originals_by_content},
     field_paths::{Field, Path, place_of},
-    lost_fields::{encoded, is_empty, text_of},
+    message_pack::{encoded, is_empty, text_of},
 };
 use rmpv::ValueRef;
 use std::{

@@ -1,7 +1,7 @@
 //! Finds the structs with unknown fields that a change has moved to another field or key.
 
 use super::{Rules, by_name, content, merge, originals};
-use crate::codec::lost_fields::{encoded, is_empty};
+use crate::codec::message_pack::{encoded, is_empty};
 use rmpv::ValueRef;
 use std::collections::{HashMap, HashSet};
 

@@ -6,8 +6,8 @@ mod moves;
 
 use super::{
     contents::{content, originals_by_content},
-    lost_fields::{encoded, is_empty, parse},
-    nesting::with_stack_for,
+    message_pack::{encoded, is_empty, parse},
+    with_stack_for,
 };
 use rmpv::ValueRef;
 use std::{
@@ -35,7 +35,7 @@ impl Rules<'_> {
 ///
 /// If the stored value `is_newer`, an unknown field may be the new name of one that it lacks. The result never has both,
 /// because a type with an alias could not decode that.
-pub fn with_unknown_fields(
+pub(crate) fn with_unknown_fields(
     changed: &[u8],
     stored: &[u8],
     known: &[u8],
@@ -233,8 +233,8 @@ fn by_name<'v, 'a>(fields: &'v Fields<'a>) -> HashMap<Vec<u8>, &'v ValueRef<'a>>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::lost_fields::tests::bytes;
     use serde_json::{Value, json};
+    use vsr_test_support::message_pack as bytes;
 
     #[track_caller]
     fn check(stored: &Value, known: &Value, changed: Value, expected: Option<Value>) {
