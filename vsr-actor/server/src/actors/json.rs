@@ -63,6 +63,9 @@ fn joined(open: char, items: impl IntoIterator<Item = String>, close: char) -> S
 }
 
 /// Spreads JSON without white space over indented lines.
+///
+/// `serde_json` would have to parse the text first. It refuses more than 128 levels, where an actor may have 1000, and
+/// would undo the escapes that keep a terminal safe.
 pub(super) fn indented(json: &str) -> String {
     let mut text = String::new();
     let mut depth = 0_usize;
@@ -229,5 +232,11 @@ mod tests {
     fn indenting_matches_serde_json() {
         let value = serde_json::json!({ "a": [], "b\\": [{}, { "c": "\",:{[]}" }, 1] });
         assert_eq!(indented(&value.to_string()), format!("{value:#}"));
+    }
+
+    #[test]
+    fn indenting_keeps_what_serde_json_would_refuse_or_change() {
+        let deep = format!(r#"{}{{"z":"\u202e","a":1e21}}{}"#, "[".repeat(1000), "]".repeat(1000));
+        assert_eq!(indented(&deep).replace([' ', '\n'], ""), deep);
     }
 }
