@@ -1,10 +1,10 @@
 //! Records the clients' history and checks that it is linearizable.
 
 use super::model::{Act, Key, Kind, Observed, OneKey, Operation};
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tokio::time::Instant;
@@ -108,12 +108,12 @@ impl History {
 
     /// Everything, how many were refused, and the longest time without an acknowledged write.
     pub(super) fn into_parts(self) -> (Vec<Event>, u64, Duration) {
-        let inner = self.inner.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let inner = self.inner.into_inner();
         (inner.events.into_iter().flatten().collect(), inner.refused, inner.longest_gap)
     }
 
     fn inner(&self) -> MutexGuard<'_, Recorded> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }
 

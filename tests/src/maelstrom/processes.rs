@@ -1,6 +1,7 @@
 //! Runs each node as a separate process.
 
 use super::harness::Harness;
+use parking_lot::Mutex;
 use std::{
     collections::VecDeque,
     ffi::OsString,
@@ -8,7 +9,7 @@ use std::{
     path::PathBuf,
     process::{Child, ChildStdin, Command, Stdio},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel},
     },
     thread::{self, JoinHandle},
@@ -86,7 +87,7 @@ impl Processes {
     /// The end of what each node has logged.
     pub(super) fn logs(&self) -> Vec<String> {
         let log = |process: &Process| {
-            let log = process.log.lock().unwrap_or_else(PoisonError::into_inner);
+            let log = process.log.lock();
             log.iter().cloned().collect::<Vec<_>>().join("\n")
         };
         self.nodes.iter().map(log).collect()
@@ -120,7 +121,7 @@ impl Process {
             let log = log.clone();
             threads.push(thread::spawn(move || {
                 for line in BufReader::new(stderr).lines().map_while(Result::ok) {
-                    let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut log = log.lock();
                     log.push_back(line);
                     let surplus = log.len().saturating_sub(LOG_LINES);
                     log.drain(..surplus);

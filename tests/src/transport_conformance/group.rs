@@ -6,12 +6,13 @@ use super::{
     stage::{Wrong, ids},
 };
 use crate::linearizability::{CallId, Model, Recorder, check};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{
     future::poll_fn,
     pin::pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::Poll,
@@ -123,15 +124,12 @@ struct Member {
 
 impl Member {
     fn replica(&self) -> Option<Handle<Register>> {
-        self.replica.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.replica.lock().clone()
     }
 
     fn set(&self, replica: Option<Handle<Register>>) {
         // Dropping the previous handle may stop its replica, which must not happen under the lock.
-        let before = std::mem::replace(
-            &mut *self.replica.lock().unwrap_or_else(PoisonError::into_inner),
-            replica,
-        );
+        let before = std::mem::replace(&mut *self.replica.lock(), replica);
         drop(before);
     }
 }
@@ -169,7 +167,7 @@ impl<'a> Group<'a> {
         let replica = self.member(id).replica.clone();
         let inbox = Inbox::new(move |message: Message| {
             // Messages that arrive before the replica has started are lost.
-            if let Some(replica) = &*replica.lock().unwrap_or_else(PoisonError::into_inner) {
+            if let Some(replica) = &*replica.lock() {
                 replica.deliver(message);
             }
         });

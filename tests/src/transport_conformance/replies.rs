@@ -48,12 +48,13 @@
 use super::{Failure, stage::Wrong, stage::ids};
 use crate::prng::mix;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     future::Future,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{task::JoinSet, time::sleep};
@@ -88,6 +89,10 @@ pub trait Callers: Send {
 #[derive(Clone, Default)]
 pub struct Answers(Arc<Mutex<ByName>>);
 
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl std::panic::UnwindSafe for Answers {}
+impl std::panic::RefUnwindSafe for Answers {}
+
 /// The results received for each name, in order.
 type ByName = BTreeMap<String, Vec<Result<u64, String>>>;
 
@@ -98,7 +103,7 @@ impl Answers {
     }
 
     fn all(&self) -> MutexGuard<'_, ByName> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

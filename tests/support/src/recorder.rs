@@ -4,10 +4,11 @@ use metrics::{
     Counter, CounterFn, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
     SharedString, Unit,
 };
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -31,13 +32,10 @@ struct Recorded {
     seconds: Mutex<Vec<f64>>,
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Metrics {
     pub fn series(&self) -> BTreeMap<Series, u64> {
-        lock(&self.series)
+        self.series
+            .lock()
             .iter()
             .map(|(series, recorded)| (series.clone(), recorded.value.load(Relaxed)))
             .collect()
@@ -60,27 +58,27 @@ impl Metrics {
 
     /// Returns the values of a histogram, over all labels.
     pub fn seconds(&self, name: &str) -> Vec<f64> {
-        let series = lock(&self.series);
+        let series = self.series.lock();
         let found = series.iter().filter(|((known, _), _)| known == name);
-        found.flat_map(|(_, recorded)| lock(&recorded.seconds).clone()).collect()
+        found.flat_map(|(_, recorded)| recorded.seconds.lock().clone()).collect()
     }
 
     /// Returns the names of the metrics that have a description.
     pub fn described(&self) -> BTreeSet<String> {
-        lock(&self.described).clone()
+        self.described.lock().clone()
     }
 
     /// Returns the targets with which metrics were registered.
     pub fn targets(&self) -> BTreeSet<String> {
-        lock(&self.targets).clone()
+        self.targets.lock().clone()
     }
 
     fn register(&self, key: &Key, metadata: &Metadata<'_>) -> Arc<Recorded> {
-        lock(&self.targets).insert(metadata.target().to_owned());
+        self.targets.lock().insert(metadata.target().to_owned());
 
         let labels =
             key.labels().map(|label| (label.key().to_owned(), label.value().to_owned())).collect();
-        lock(&self.series).entry((key.name().to_owned(), labels)).or_default().clone()
+        self.series.lock().entry((key.name().to_owned(), labels)).or_default().clone()
     }
 }
 
@@ -111,22 +109,22 @@ impl GaugeFn for Recorded {
 impl HistogramFn for Recorded {
     fn record(&self, seconds: f64) {
         self.value.fetch_add(1, Relaxed);
-        lock(&self.seconds).push(seconds);
+        self.seconds.lock().push(seconds);
     }
 }
 
 impl Recorder for Metrics {
     fn describe_counter(&self, key: KeyName, _: Option<Unit>, _: SharedString) {
-        lock(&self.described).insert(key.as_str().to_owned());
+        self.described.lock().insert(key.as_str().to_owned());
     }
 
     fn describe_gauge(&self, key: KeyName, _: Option<Unit>, _: SharedString) {
-        lock(&self.described).insert(key.as_str().to_owned());
+        self.described.lock().insert(key.as_str().to_owned());
     }
 
     fn describe_histogram(&self, key: KeyName, unit: Option<Unit>, _: SharedString) {
         assert_eq!(unit, Some(Unit::Seconds), "{}", key.as_str());
-        lock(&self.described).insert(key.as_str().to_owned());
+        self.described.lock().insert(key.as_str().to_owned());
     }
 
     fn register_counter(&self, key: &Key, metadata: &Metadata<'_>) -> Counter {

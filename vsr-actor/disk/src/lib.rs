@@ -22,13 +22,7 @@ pub use records::{
     Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,
 };
 
-use std::{
-    fmt, io,
-    ops::Range,
-    panic::RefUnwindSafe,
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{fmt, io, ops::Range, panic::RefUnwindSafe, path::Path, sync::Arc};
 
 /// A key or a value.
 pub type Bytes = Arc<[u8]>;
@@ -239,9 +233,4 @@ fn checked(changes: &mut dyn Iterator<Item = Change>) -> impl Iterator<Item = Ch
         assert!(previous < *key, "the keys of a commit must ascend");
         previous = key.clone();
     })
-}
-
-/// No lock in this package guards a value that a panic could leave half changed.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

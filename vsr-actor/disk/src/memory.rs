@@ -1,13 +1,8 @@
 //! The engines in memory.
 
-use crate::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan, checked, lock};
-use std::{
-    collections::BTreeMap,
-    iter,
-    ops::Bound,
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use crate::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan, checked};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, iter, ops::Bound, panic::RefUnwindSafe, path::Path, sync::Arc};
 
 /// An [`Engine`] without files. A write while a scan is open copies the list of all records.
 #[derive(Debug, Default)]
@@ -15,7 +10,7 @@ pub struct MemoryEngine(Mutex<Arc<BTreeMap<Bytes, Bytes>>>);
 
 impl MemoryEngine {
     fn records(&self) -> MutexGuard<'_, Arc<BTreeMap<Bytes, Bytes>>> {
-        lock(&self.0)
+        self.0.lock()
     }
 }
 
@@ -69,6 +64,9 @@ impl Engine for MemoryEngine {
 #[derive(Debug, Default)]
 pub struct MemoryEngineSet(Mutex<BTreeMap<u64, Entry>>);
 
+// A panic cannot leave the value under its lock half changed.
+impl RefUnwindSafe for MemoryEngineSet {}
+
 #[derive(Debug)]
 struct Entry {
     engine: Arc<MemoryEngine>,
@@ -78,12 +76,12 @@ struct Entry {
 impl EngineSet for MemoryEngineSet {
     fn create(&self, name: u64, _: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = Arc::new(MemoryEngine::default());
-        lock(&self.0).insert(name, Entry { engine: engine.clone(), is_damaged: false });
+        self.0.lock().insert(name, Entry { engine: engine.clone(), is_damaged: false });
         Ok(engine)
     }
 
     fn open(&self, name: u64, _: u64) -> Result<Arc<dyn Engine>, EngineError> {
-        let mut engines = lock(&self.0);
+        let mut engines = self.0.lock();
         let Some(Entry { engine, .. }) = engines.get_mut(&name) else {
             return Err(EngineError::Damaged {
                 directory: "memory".into(),
@@ -98,20 +96,20 @@ impl EngineSet for MemoryEngineSet {
     }
 
     fn remove_others(&self, kept: &[u64]) {
-        lock(&self.0).retain(|name, entry| {
+        self.0.lock().retain(|name, entry| {
             let is_open = Arc::strong_count(&entry.engine) > 1;
             kept.contains(name) || is_open
         });
     }
 
     fn mark_damaged(&self, name: u64) {
-        if let Some(entry) = lock(&self.0).get_mut(&name) {
+        if let Some(entry) = self.0.lock().get_mut(&name) {
             entry.is_damaged = true;
         }
     }
 
     fn is_damaged(&self, name: u64) -> bool {
-        lock(&self.0).get(&name).is_some_and(|entry| entry.is_damaged)
+        self.0.lock().get(&name).is_some_and(|entry| entry.is_damaged)
     }
 
     fn directory(&self) -> Option<&Path> {

@@ -3,10 +3,10 @@
 //! A checkpoint computes for hundreds of milliseconds. The operating system would let it keep a core for several
 //! milliseconds at a time, and on a busy machine a request would wait that long at each hop between threads.
 
-use crate::lock;
+use parking_lot::Mutex;
 use std::{
     cell::RefCell,
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -39,7 +39,7 @@ thread_local!(static CURRENT: RefCell<Option<Slice>> = const { RefCell::new(None
 impl Pace {
     /// Makes the jobs give way for the next few milliseconds, including those that are running.
     pub fn slow_down(&self) {
-        *lock(&self.slow_until) = Some(Instant::now() + COURTESY);
+        *self.slow_until.lock() = Some(Instant::now() + COURTESY);
     }
 
     /// Runs a job on this thread, and lets it pause wherever it calls [`give_way`].
@@ -77,7 +77,7 @@ impl Slice {
     }
 
     fn must_pause(&self, now: Instant) -> bool {
-        now >= self.began + SLICE && lock(&self.pace.slow_until).is_some_and(|until| now < until)
+        now >= self.began + SLICE && self.pace.slow_until.lock().is_some_and(|until| now < until)
     }
 }
 

@@ -9,12 +9,12 @@ use axum::{
     },
     response::{IntoResponse, Response},
 };
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer, ser::Error};
 use serde_json::value::RawValue;
 use std::{
     fmt,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 use vsr_actor::{
@@ -120,7 +120,7 @@ impl Problem {
     fn logged(self) -> Self {
         static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
 
-        let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = LOGGED.lock();
         let is_own_fault =
             self.status.is_server_error() || self.status == StatusCode::NOT_ACCEPTABLE;
         if is_own_fault && logged.is_none_or(|time| time.elapsed() >= Duration::from_secs(1)) {

@@ -2,11 +2,9 @@
 
 use super::{envelope::Requester, fault::Fault, registers::Reply};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 use tokio::sync::mpsc::OwnedPermit;
 use vsr_actor::{Replies, ReplyTo, RequestError};
 
@@ -68,7 +66,7 @@ impl PendingRequests {
 
     fn state(&self) -> MutexGuard<'_, RequestTable> {
         // No panic can leave the table half updated.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,10 +1,8 @@
 //! Throughput and latency of the clients.
 
+use parking_lot::Mutex;
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -101,7 +99,7 @@ impl Stats {
 
     /// Returns the replies per second and the p99 latency since the previous call.
     pub(super) fn recent(&self, now: Duration) -> (f64, Duration) {
-        let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.shown.lock();
         let counts = self.latencies.counts();
         let old = |class: usize| shown.counts.get(class).copied().unwrap_or(0);
         let new: Vec<u64> =

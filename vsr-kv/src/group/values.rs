@@ -6,11 +6,12 @@
 
 use crate::store::{LargeValues, Operation, REPLY_BYTES_MAX, Store, VALUE_BYTES_MAX};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{HashMap, hash_map::Entry},
     hash::BuildHasher,
     slice,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 use vsr_actor::Client;
 
@@ -55,7 +56,7 @@ impl Drop for Growth {
 
 impl Values {
     fn lock(&self) -> MutexGuard<'_, Estimates> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the bytes of values that the next operation for the log hashes or returns, and records what it

@@ -1,13 +1,8 @@
 //! The connections of a port, for `CLIENT LIST`.
 
 use crate::resp::Protocol;
-use std::{
-    collections::BTreeMap,
-    fmt::Write,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, fmt::Write, net::SocketAddr, sync::Arc, time::Instant};
 
 /// The information about a connection that `CLIENT LIST` shows.
 #[derive(Clone, Debug)]
@@ -42,7 +37,7 @@ pub(super) struct Registered {
 impl Clients {
     fn known(&self) -> MutexGuard<'_, ClientTable> {
         // No panic can leave the table half updated.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn register(&self, peer: SocketAddr) -> (Registered, ClientInfo) {

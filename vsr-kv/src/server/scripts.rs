@@ -2,9 +2,10 @@
 
 use crate::command::{ErrorText, Handler, Local, Source, script::Script};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -72,7 +73,7 @@ struct ScriptCache {
 impl Scripts {
     fn known(&self) -> MutexGuard<'_, ScriptCache> {
         // No panic can leave the cache half updated.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Waits for a free script thread, in the order of the calls.

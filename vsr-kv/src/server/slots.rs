@@ -1,11 +1,8 @@
 //! Limits the number of connections of a port, and their memory. At a limit, it closes the oldest
 //! unauthenticated connection, or the one that holds the most memory.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use tokio::task::AbortHandle;
 use tracing::{debug, warn};
 
@@ -64,7 +61,7 @@ impl Slots {
 
     fn table(&self) -> MutexGuard<'_, SlotTable> {
         // No panic can leave the table half updated.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     pub(super) fn taken(&self) -> usize {

@@ -2,10 +2,11 @@
 //! replica.
 
 use super::Store;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     hash::{BuildHasher, RandomState},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 /// Lengths by the hash of their key. The hash is seeded, so that a client cannot hide a value behind a
@@ -18,7 +19,7 @@ struct Lengths {
 
 impl Lengths {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {
-        self.by_hash.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_hash.lock()
     }
 }
 

@@ -5,17 +5,18 @@ use super::{
     files::{failed, sync_directory, unless},
     generations::{Generations, tree_in, tree_numbers},
 };
-use crate::{Engine, EngineError, EngineSet, Space, lock};
-#[cfg(unix)]
-use std::os::unix::fs::symlink;
+use crate::{Engine, EngineError, EngineSet, Space};
+use parking_lot::{Mutex, MutexGuard};
 #[cfg(windows)]
 use std::os::windows::fs::symlink_file as symlink;
 use std::{
     fs::{self, File, Metadata},
     io::{self, ErrorKind},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
+#[cfg(unix)]
+use std::{os::unix::fs::symlink, panic::RefUnwindSafe};
 
 const LOCK: &str = "lock";
 const DAMAGED: &str = "damaged";
@@ -35,6 +36,9 @@ pub struct DirectoryEngineSet {
     /// Not held while an unused engine is deleted, which takes longer than a stopping replica can wait.
     is_closed: Mutex<bool>,
 }
+
+// A panic cannot leave the values under its locks half changed.
+impl RefUnwindSafe for DirectoryEngineSet {}
 
 impl DirectoryEngineSet {
     /// Creates an engine set without accessing the directory.
@@ -79,7 +83,7 @@ impl DirectoryEngineSet {
 
     /// Fails if the engine set is closed, and otherwise keeps it open until the guard is dropped.
     fn keep_open(&self) -> io::Result<MutexGuard<'_, bool>> {
-        let is_closed = lock(&self.is_closed);
+        let is_closed = self.is_closed.lock();
         if *is_closed { Err(io::Error::other("the replica has stopped")) } else { Ok(is_closed) }
     }
 
@@ -98,7 +102,7 @@ impl DirectoryEngineSet {
     }
 
     fn create_place(&self, place: &Path) -> io::Result<EngineLock> {
-        let _creating = lock(&self.creating);
+        let _creating = self.creating.lock();
         let open = self.keep_open()?;
 
         let mut builder = fs::DirBuilder::new();
@@ -193,7 +197,7 @@ impl EngineSet for DirectoryEngineSet {
     }
 
     fn remove_others(&self, kept: &[u64]) {
-        let _creating = lock(&self.creating);
+        let _creating = self.creating.lock();
         for name in self.names().unwrap_or_default().into_iter().filter(|name| !kept.contains(name))
         {
             let place = self.place(name);
@@ -285,7 +289,7 @@ impl EngineSet for DirectoryEngineSet {
     }
 
     fn close(&self) {
-        *lock(&self.is_closed) = true;
+        *self.is_closed.lock() = true;
     }
 
     fn is_in_use(&self) -> bool {

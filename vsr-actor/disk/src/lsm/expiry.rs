@@ -2,11 +2,15 @@
 
 use crate::{HasExpired, give_way};
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::{panic::RefUnwindSafe, sync::Arc};
 
 /// The newest test for expiry. `lsm-tree` takes its filter once, when it is opened.
 #[derive(Default)]
 pub(super) struct Expiry(pub(super) Mutex<Option<Arc<HasExpired>>>);
+
+// `lsm-tree` requires this. The value is replaced by a single assignment.
+impl RefUnwindSafe for Expiry {}
 
 impl Factory for Expiry {
     fn name(&self) -> &str {
@@ -14,7 +18,7 @@ impl Factory for Expiry {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Filter(crate::lock(&self.0).clone()))
+        Box::new(Filter(self.0.lock().clone()))
     }
 }
 

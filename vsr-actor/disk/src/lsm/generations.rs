@@ -10,13 +10,14 @@ use super::{
 };
 use crate::{
     Bytes, Change, Engine, EngineError, Expired, RESERVED_TABLE, RewriteStep, Rewritten, Scan,
-    checked, lock,
+    checked,
 };
 use lsm_tree::Cache;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     fs, io, iter,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 
 /// The boundary behind all records.
@@ -133,11 +134,11 @@ impl Generations {
     }
 
     pub(super) fn layout(&self) -> Arc<Layout> {
-        lock(&self.layout).clone()
+        self.layout.lock().clone()
     }
 
     pub(super) fn set_layout(&self, layout: Layout) {
-        *lock(&self.layout) = Arc::new(layout);
+        *self.layout.lock() = Arc::new(layout);
     }
 
     /// Repeats a read if the boundary has moved meanwhile, because the old tree may then have lost the keys.
@@ -145,7 +146,7 @@ impl Generations {
         loop {
             let layout = self.layout();
             let result = read(&layout);
-            if Arc::ptr_eq(&layout, &lock(&self.layout)) {
+            if Arc::ptr_eq(&layout, &self.layout.lock()) {
                 return result;
             }
         }
@@ -153,7 +154,7 @@ impl Generations {
 
     /// A failed step of a rewrite may have moved the boundary, and the next write must go where a restart would look.
     pub(super) fn begin_write(&self) -> Result<MutexGuard<'_, u64>, EngineError> {
-        let writing = lock(&self.writing);
+        let writing = self.writing.lock();
         let layout = self.layout();
         if layout.source().is_some() {
             layout.new.recover()?;
@@ -229,7 +230,7 @@ impl Engine for Generations {
     }
 
     fn is_rewriting(&self) -> bool {
-        lock(&self.layout).is_rewriting
+        self.layout.lock().is_rewriting
     }
 
     fn last_begun(&self) -> Result<Option<Bytes>, EngineError> {

@@ -9,15 +9,16 @@ mod rewrite;
 
 pub use engine_set::DirectoryEngineSet;
 
-use crate::{Bytes, Change, Engine, EngineError, Expired, KEY_BYTES_MAX, Scan, checked, lock};
+use crate::{Bytes, Change, Engine, EngineError, Expired, KEY_BYTES_MAX, Scan, checked};
 use expiry::Expiry;
 use files::Files;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Guard, SeqNo, compaction::Leveled};
+use parking_lot::{Mutex, RwLock};
 use std::{
     array, fmt,
     ops::{Bound, Range},
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, RwLock, Weak},
+    sync::{Arc, Weak},
 };
 
 /// Reads see the newest commit, and compaction keeps no older value. A scan holds on to its files by itself.
@@ -100,7 +101,7 @@ impl LsmEngine {
         read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>,
     ) -> Result<T, EngineError> {
         loop {
-            if let Some(tree) = &*self.tree.read().unwrap_or_else(PoisonError::into_inner) {
+            if let Some(tree) = &*self.tree.read() {
                 return read(tree).map_err(|error| self.files.error(error));
             }
             self.recover()?;
@@ -116,7 +117,7 @@ impl LsmEngine {
         &self,
         write: impl FnOnce(&AnyTree, &mut Writer) -> lsm_tree::Result<T>,
     ) -> Result<T, EngineError> {
-        let writer = &mut *lock(&self.writer);
+        let writer = &mut *self.writer.lock();
         if writer.must_reopen {
             self.reopen(writer)?;
         }
@@ -134,7 +135,7 @@ impl LsmEngine {
         writer.must_reopen = true;
         self.files.prepare()?;
 
-        let mut tree = self.tree.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tree = self.tree.write();
         self.close_scans();
         *tree = None;
         *tree = Some(self.files.tree()?);
@@ -148,7 +149,7 @@ impl LsmEngine {
         self.files.prepare()?;
         self.write(|tree, _| tree.drop_range(..end))?;
         // The files would otherwise stay until the next merge.
-        self.reopen(&mut lock(&self.writer))
+        self.reopen(&mut self.writer.lock())
     }
 
     /// Runs a merge, unless the last one has found no room and there is hardly more now. Each attempt would fill the volume.
@@ -157,7 +158,9 @@ impl LsmEngine {
         merge: fn(&AnyTree) -> lsm_tree::Result<bool>,
     ) -> Result<bool, EngineError> {
         let free_bytes = || fs4::available_space(&self.files.directory).unwrap_or(u64::MAX);
-        if lock(&self.writer)
+        if self
+            .writer
+            .lock()
             .insufficient_bytes
             .is_some_and(|bytes| free_bytes() <= bytes + bytes / 2)
         {
@@ -168,7 +171,7 @@ impl LsmEngine {
         let is_too_little = |free: &u64| self.file_bytes().is_ok_and(|all| *free < all);
         let insufficient =
             matches!(merged, Err(EngineError::Full { .. })).then(free_bytes).filter(is_too_little);
-        lock(&self.writer).insufficient_bytes = insufficient;
+        self.writer.lock().insufficient_bytes = insufficient;
         merged
     }
 
@@ -177,13 +180,13 @@ impl LsmEngine {
     }
 
     fn has_scans(&self) -> bool {
-        lock(&self.scans).iter().any(|scan| scan.strong_count() > 0)
+        self.scans.lock().iter().any(|scan| scan.strong_count() > 0)
     }
 
     /// A scan reads and deletes replaced files by their names, which the next tree may give to new files.
     fn close_scans(&self) {
-        for scan in lock(&self.scans).drain(..).filter_map(|scan| scan.upgrade()) {
-            *lock(&scan) = None;
+        for scan in self.scans.lock().drain(..).filter_map(|scan| scan.upgrade()) {
+            *scan.lock() = None;
         }
     }
 }
@@ -216,10 +219,10 @@ impl Engine for LsmEngine {
             // A shortened start bound may admit a key before `from`.
             let records =
                 records.skip_while(move |record| matches!(record, Ok((key, _)) if *key < from));
-            *lock(&shared) = Some(Box::new(records));
+            *shared.lock() = Some(Box::new(records));
 
             // The scan is registered while the tree is locked, so that `reopen` cannot miss it.
-            let mut scans = lock(&self.scans);
+            let mut scans = self.scans.lock();
             scans.retain(|scan| scan.strong_count() > 0);
             scans.push(Arc::downgrade(&shared));
             Ok(())
@@ -238,7 +241,7 @@ impl Engine for LsmEngine {
         }
 
         let merged = self.merge_if_room(|tree| compact_below(RUNS_MAX, tree).map(|()| true));
-        if lock(&self.writer).insufficient_bytes.is_none() {
+        if self.writer.lock().insufficient_bytes.is_none() {
             merged?;
         }
 
@@ -257,7 +260,7 @@ impl Engine for LsmEngine {
     }
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
-        lock(&self.expiry.0).clone_from(&expired.records);
+        self.expiry.0.lock().clone_from(&expired.records);
 
         self.write(|tree, writer| {
             for range in expired.ranges.iter().filter(|range| !writer.dropped.contains(range)) {
@@ -313,7 +316,7 @@ impl Iterator for OpenScan {
     type Item = Result<(Bytes, Bytes), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let next = match &mut *lock(self.0.as_ref()?) {
+        let next = match &mut *self.0.as_ref()?.lock() {
             Some(scan) => scan.next(),
             None => Some(Err(EngineError::Closed)),
         };
@@ -330,7 +333,7 @@ impl Drop for OpenScan {
     fn drop(&mut self) {
         // Under the lock, so that `close_scans` waits until the scan has deleted its files.
         if let Some(scan) = &self.0 {
-            *lock(scan) = None;
+            *scan.lock() = None;
         }
     }
 }

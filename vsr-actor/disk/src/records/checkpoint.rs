@@ -4,13 +4,14 @@ use super::{
     BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records,
     RecordsConfig, Retention, cursors::Cursors, stream::read_into,
 };
-use crate::{Bytes, Change, Engine, EngineError, error::invalid, give_way, lock};
+use crate::{Bytes, Change, Engine, EngineError, error::invalid, give_way};
 use bincode::config::standard;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{
     fmt,
     io::{self, BufReader, BufWriter, Read, Write},
-    sync::{Arc, Mutex, atomic::Ordering::SeqCst},
+    sync::{Arc, atomic::Ordering::SeqCst},
 };
 
 /// How many records enter the cache under one lock.
@@ -168,7 +169,7 @@ impl Checkpoint {
     /// # Panics
     /// If it was published or opened.
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let changes = lock(&self.changes).as_ref().map(|unpublished| unpublished.changes.clone());
+        let changes = self.changes.lock().as_ref().map(|unpublished| unpublished.changes.clone());
         let changes = changes.expect("a checkpoint is stored before it is published");
         let header =
             bincode::serde::encode_to_vec(&self.header, standard()).map_err(io::Error::other)?;
@@ -227,7 +228,7 @@ impl Checkpoint {
 
         let checkpoint =
             Self::new(Records::with(config.clone(), name, current), header, head, None);
-        *lock(&checkpoint.records.changing) = Arc::downgrade(&checkpoint);
+        *checkpoint.records.changing.lock() = Arc::downgrade(&checkpoint);
         Ok(checkpoint)
     }
 
@@ -235,8 +236,8 @@ impl Checkpoint {
     pub fn publish(self: &Arc<Self>) {
         let records = &self.records;
         let number = self.header.number;
-        let mut last_published = lock(&records.changing);
-        let Some(Unpublished { changes, to_cache }) = lock(&self.changes).take() else { return };
+        let mut last_published = records.changing.lock();
+        let Some(Unpublished { changes, to_cache }) = self.changes.lock().take() else { return };
 
         // This is the last moment at which a scan of the previous checkpoint can be opened.
         let previous = std::mem::replace(&mut *last_published, Arc::downgrade(self));
@@ -244,7 +245,7 @@ impl Checkpoint {
             previous.before_replacement();
         }
 
-        if let Some(current) = &mut *lock(&records.current) {
+        if let Some(current) = &mut *records.current.lock() {
             *current = Arc::new(Current {
                 number,
                 totals: self.header.totals.clone(),
@@ -257,7 +258,7 @@ impl Checkpoint {
         // The lock is released between chunks, so that readers do not wait for the whole checkpoint.
         for chunk in to_cache.chunks(CACHED_AT_ONCE) {
             chunk.iter().for_each(|_| give_way());
-            let mut cache = lock(&records.cache);
+            let mut cache = records.cache.lock();
             for (key, value) in chunk {
                 cache.set(key, value.as_ref());
             }

@@ -1,9 +1,10 @@
 //! The open scans from which the readers of a checkpoint's stream get their chunks.
 
 use super::{Changes, stream::END, totals::put_frame};
-use crate::{EngineError, lock};
+use crate::EngineError;
+use parking_lot::Mutex;
 use std::sync::{
-    Arc, Mutex,
+    Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 use vsr_core::BlobError;
@@ -27,7 +28,7 @@ impl Cursors {
 
     /// Removes the cursor that is closest to `offset` and has not passed it.
     pub(super) fn take_nearest(&self, offset: u64) -> Option<Cursor> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
         let (index, _) = usable.max_by_key(|(_, cursor)| cursor.offset)?;
         Some(open.remove(index))
@@ -35,7 +36,7 @@ impl Cursors {
 
     /// Keeps a cursor for the next read, and closes the least recently used ones above the limit.
     pub(super) fn put_back(&self, cursor: Cursor) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         open.push(cursor);
 
         let excess = open.len().saturating_sub(CURSORS_MAX);

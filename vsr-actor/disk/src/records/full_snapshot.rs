@@ -5,7 +5,6 @@ use super::{
     cursors::{CURSORS_MAX, Cursor},
     stream::{END, start},
 };
-use crate::lock;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use vsr_core::{Blob, BlobError, State, StateDigest};
 
@@ -58,7 +57,7 @@ impl Checkpoint {
     /// Opens a scan for each reader that has been announced, while that is still possible.
     pub(super) fn before_replacement(&self) {
         let expected = self.cursors.expected.load(Relaxed).min(CURSORS_MAX);
-        lock(&self.cursors.open).extend((0..expected).flat_map(|_| self.new_cursor()));
+        self.cursors.open.lock().extend((0..expected).flat_map(|_| self.new_cursor()));
     }
 }
 

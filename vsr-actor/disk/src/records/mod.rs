@@ -26,14 +26,15 @@ pub use merge::{Changes, merge};
 pub use stream::Stream;
 pub use totals::{Class, LOG_TABLE, RecordTotals, Retention, Sum, time_of};
 
-use crate::{Bytes, Change, Engine, EngineError, EngineSet, lock};
+use crate::{Bytes, Change, Engine, EngineError, EngineSet};
 use cache::Cache;
+use parking_lot::Mutex;
 use stall::{FailedRead, Stall};
 use std::{
     fmt,
     panic::RefUnwindSafe,
     sync::{
-        Arc, Mutex, OnceLock, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicU64, Ordering::SeqCst},
     },
 };
@@ -188,12 +189,12 @@ impl Records {
     /// Returns damage that compaction or a scan of all records has found, and that no operation has needed so far.
     #[must_use]
     pub fn damage(&self) -> Option<Arc<EngineError>> {
-        lock(&self.damage).clone()
+        self.damage.lock().clone()
     }
 
     /// Notes a read error that does not pass as [`damage`](Self::damage).
     pub fn note_unreadable(&self, error: Arc<EngineError>) {
-        let mut damage = lock(&self.damage);
+        let mut damage = self.damage.lock();
         if damage.as_ref().is_none_or(|known| known.may_pass()) {
             *damage = Some(error);
         }
@@ -201,18 +202,19 @@ impl Records {
 
     /// Forgets a read error after a clean scan. A wrong checksum stays, because a scan does not read every block.
     pub fn note_readable(&self) {
-        lock(&self.damage).take_if(|known| known.may_pass());
+        self.damage.lock().take_if(|known| known.may_pass());
     }
 
     /// Makes all further calls fail, and releases the engine once those in progress have returned.
     pub fn close(&self) {
         // Closing the engine may block, so it is dropped outside the lock.
-        let current = lock(&self.current).take();
+        let current = self.current.lock().take();
         drop(current);
     }
 
     fn current(&self, view: u64) -> Result<Arc<Current>, ReadError> {
-        lock(&self.current)
+        self.current
+            .lock()
             .clone()
             .filter(|current| current.number <= view)
             .ok_or(ReadError::Outdated)
@@ -237,7 +239,7 @@ impl Records {
     }
 
     fn cached(&self, key: &[u8]) -> Option<Bytes> {
-        lock(&self.cache).get(key)
+        self.cache.lock().get(key)
     }
 
     /// Returns a record if it is in the cache. It does not block.
@@ -255,7 +257,7 @@ impl Records {
 
         if key.first() == Some(&CACHED_TABLE) && value.is_some() {
             // A newer checkpoint may have passed through the cache during the read.
-            let mut cache = lock(&self.cache);
+            let mut cache = self.cache.lock();
             if self.newest.load(SeqCst) == number {
                 cache.set(&key.into(), value.as_ref());
             }

@@ -1,7 +1,7 @@
 //! Remembers a read that has failed for a reason that may pass, and finds out when it has.
 
 use super::{ReadError, Records};
-use crate::{Bytes, EngineError, lock};
+use crate::{Bytes, EngineError};
 use std::{ops::Range, sync::Arc};
 
 #[derive(Clone)]
@@ -20,7 +20,7 @@ impl Records {
         match error {
             EngineError::Closed => ReadError::Outdated,
             error if error.may_pass() => {
-                *lock(&self.stall) = Some(Stall { read, error: Arc::new(error) });
+                *self.stall.lock() = Some(Stall { read, error: Arc::new(error) });
                 ReadError::Failed
             }
             error => self.fail(error),
@@ -30,12 +30,12 @@ impl Records {
     /// Returns why a read has failed, until [`probe`](Self::probe) succeeds with it. It does not block.
     #[must_use]
     pub fn stall(&self) -> Option<Arc<EngineError>> {
-        lock(&self.stall).as_ref().map(|stall| stall.error.clone())
+        self.stall.lock().as_ref().map(|stall| stall.error.clone())
     }
 
     /// Repeats the read that has caused the [`stall`](Self::stall).
     pub fn probe(&self) {
-        let Some(read) = lock(&self.stall).as_ref().map(|stall| stall.read.clone()) else { return };
+        let Some(read) = self.stall.lock().as_ref().map(|stall| stall.read.clone()) else { return };
         let Ok(current) = self.current(u64::MAX) else { return };
 
         let error = match &read {
@@ -46,7 +46,7 @@ impl Records {
         };
         match error {
             Some(error) => _ = self.give_up(read, error),
-            None => *lock(&self.stall) = None,
+            None => *self.stall.lock() = None,
         }
     }
 }

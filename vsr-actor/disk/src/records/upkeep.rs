@@ -1,7 +1,7 @@
 //! The writes to the engine: commits, compaction and rewrites.
 
 use super::{Current, Records, number_record};
-use crate::{Engine, EngineError, Expired, RewriteStep, Rewritten, give_way, lock};
+use crate::{Engine, EngineError, Expired, RewriteStep, Rewritten, give_way};
 use std::{iter, sync::Arc};
 
 impl Records {
@@ -10,7 +10,7 @@ impl Records {
     /// # Errors
     /// If it must be tried again. Damage is also noted as the [`fault`](Self::fault).
     pub fn flush(&self) -> Result<(), EngineError> {
-        let _flushing = lock(&self.flushing);
+        let _flushing = self.flushing.lock();
         self.commit_pending()
     }
 
@@ -32,7 +32,7 @@ impl Records {
 
         // No other checkpoint was published meanwhile, because each is prepared after a flush.
         let flushed = Current { pending: None, engine: Some(engine), ..Current::clone(&current) };
-        if let Some(current) = &mut *lock(&self.current) {
+        if let Some(current) = &mut *self.current.lock() {
             *current = Arc::new(flushed);
         }
 
@@ -56,7 +56,7 @@ impl Records {
     /// # Errors
     /// As for [`compact`](Self::compact).
     pub fn rewrite(&self, step: RewriteStep) -> Result<Rewritten, EngineError> {
-        let _flushing = lock(&self.flushing);
+        let _flushing = self.flushing.lock();
         self.commit_pending()?;
         self.tidy(|engine, expired| engine.rewrite(expired, step))
             .unwrap_or(Err(EngineError::Closed))

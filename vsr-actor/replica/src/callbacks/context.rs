@@ -13,12 +13,8 @@ use crate::{
     state_machine::replies::{Callback, Waiting},
     util::clock::Clock,
 };
-use std::{
-    fmt,
-    future::Future,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{fmt, future::Future, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use vsr_core::{ReplicaId, Status, ViewNumber};
 
@@ -192,7 +188,7 @@ impl<S: StateMachine> Context<S> {
 
     pub(super) fn timers(&self) -> MutexGuard<'_, Timers<Turn>> {
         // A panic in an info's `clone` or `drop` stops the replica.
-        self.timers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timers.lock()
     }
 
     fn owner(&self) -> Owner {

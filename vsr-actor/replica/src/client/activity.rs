@@ -1,11 +1,9 @@
 //! What a remote client's connection is doing. A slow connection must not be taken for a stalled one.
 
 use super::source::Stamp;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     time::Duration,
 };
 use tokio::time::Instant;
@@ -33,7 +31,7 @@ struct Latest {
 impl Activity {
     fn latest(&self) -> MutexGuard<'_, Latest> {
         // No user code runs under this lock.
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 
     /// Records that a part of a frame was read or written, and that the rest is still to come.

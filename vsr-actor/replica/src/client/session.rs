@@ -15,11 +15,12 @@ use crate::{
     util::random::entropy,
 };
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::Any,
     ops::Range,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
@@ -52,6 +53,9 @@ pub(crate) struct Session<R> {
     /// The only view in which the requests may be proposed, if the session belongs to a primary's role.
     view: OnceLock<ViewNumber>,
 }
+
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl<R> std::panic::RefUnwindSafe for Session<R> {}
 
 /// What is still to be sent follows from `id`, `registering` and `sent`:
 ///
@@ -171,7 +175,7 @@ impl<R> Session<R> {
 
     pub(super) fn state(&self) -> MutexGuard<'_, SessionState<R>> {
         // The library's own code does not panic in the middle of a change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Queues a request and notifies the replica. Every request enters the session here. Without a `place`

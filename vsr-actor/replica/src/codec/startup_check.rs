@@ -10,11 +10,11 @@ use super::{
     named::encode_named,
     unnamed::{REMEDY, WrittenState, encode_checked},
 };
+use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{TypeId, type_name},
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
 };
 
 /// The role of a type, the type, and whether it is written with names.
@@ -59,7 +59,7 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
     check: impl Fn(&T) -> Result<(), String>,
 ) -> Option<String> {
     let key = (what, TypeId::of::<T>(), HAS_NAMES);
-    let results = || RESULTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let results = || RESULTS.lock();
     if let Some(known) = results().get(&key) {
         return known.clone();
     }

@@ -8,13 +8,9 @@ use super::{
     read_trace::{ReadTrace, Recorder},
 };
 use crate::util::panics::caught;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
-use std::{
-    any::TypeId,
-    cell::Cell,
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::{any::TypeId, cell::Cell, collections::BTreeMap};
 
 /// A serde type in its unnamed encoding.
 #[doc(hidden)]
@@ -70,7 +66,7 @@ impl StoredType {
 
     /// Returns the layout, as far as it can be found without stored values.
     pub(crate) fn layout(self) -> Layout {
-        let probed = || PROBED.lock().unwrap_or_else(PoisonError::into_inner);
+        let probed = || PROBED.lock();
         let known = probed().get(&self.id).cloned();
         // The lock is not held meanwhile, because probing runs user code.
         known.unwrap_or_else(|| {

@@ -4,17 +4,14 @@ use super::{
     Class, Code, Enclosing, Fault, Site, THREADS_PER_CULPRIT,
     crashes::{Crash, Crashes, Verdict},
     file::{self, Report, RunningFile},
-    lock,
 };
+use parking_lot::Mutex;
 use std::{
     any::Any,
     collections::{HashMap, HashSet},
     io, mem,
     path::Path,
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
@@ -115,7 +112,7 @@ impl Culprits {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Known) -> T) -> T {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         known.careful_since.take_if(|since| since.elapsed() > CAREFUL_TIME);
         known.stepwise_since.take_if(|since| since.elapsed() > STEPWISE_TIME);
         known
@@ -150,7 +147,7 @@ impl Culprits {
 
     /// Removes the file, because the replica stops in order.
     pub(crate) fn close(&self) {
-        lock(&self.known).file = None;
+        self.known.lock().file = None;
     }
 
     #[inline]
@@ -187,7 +184,7 @@ impl Culprits {
 
     /// Whether the cause of the latest crashes is known.
     pub fn explains_crashes(&self) -> bool {
-        let crashes = &lock(&self.known).crashes;
+        let crashes = &self.known.lock().crashes;
         let latest = &crashes.all[crashes.all.len().saturating_sub(CRASHES_PER_CULPRIT)..];
         crashes.explained().any(|crash| latest.contains(crash))
     }
@@ -195,15 +192,15 @@ impl Culprits {
     /// Whether a function has lately ended more processes than one culprit would. Only crashes after `since` count, which
     /// is in nanoseconds since the Unix epoch.
     pub fn keeps_crashing(&self, class: Class, since: u64) -> bool {
-        self.is_alert() && lock(&self.known).keeps_crashing(class, since)
+        self.is_alert() && self.known.lock().keeps_crashing(class, since)
     }
 
     pub(super) fn program(&self) -> [u8; 3] {
-        lock(&self.known).program
+        self.known.lock().program
     }
 
     pub(super) fn refused_handlers(&self) -> HashSet<Site> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let overdue = known.overdue.iter().map(|overdue| overdue.site.culprit());
         overdue
             .chain(known.crashes.guilty())
@@ -212,7 +209,8 @@ impl Culprits {
     }
 
     pub(super) fn threads_lost_at(&self, site: Site) -> usize {
-        lock(&self.known)
+        self.known
+            .lock()
             .overdue
             .iter()
             .filter(|overdue| overdue.is_running && overdue.site.culprit() == site.culprit())
@@ -221,7 +219,7 @@ impl Culprits {
 
     /// Returns the numbers of lost threads and of guilty sites.
     pub fn counts(&self) -> (u64, u64) {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let lost = known.overdue.iter().filter(|overdue| overdue.is_running);
         (lost.count() as u64, known.crashes.guilty().count() as u64)
     }
@@ -230,7 +228,7 @@ impl Culprits {
         if !self.is_alert() {
             return 0;
         }
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let overdue = known
             .overdue
             .iter()
@@ -241,7 +239,7 @@ impl Culprits {
     }
 
     pub(super) fn has_crashed_with(&self, class: Class, input: u64) -> bool {
-        self.is_alert() && lock(&self.known).crashes.guilty_inputs.contains(&(class, input))
+        self.is_alert() && self.known.lock().crashes.guilty_inputs.contains(&(class, input))
     }
 
     pub(super) fn admit(&self, site: Site, always_records: bool) -> Result<Admission, Refusal> {
@@ -265,7 +263,7 @@ impl Culprits {
 
     /// Writes the site of a thread to the file. A disk that fails here is reported by the log.
     pub(super) fn record(&self, slot: &mut Option<usize>, site: Option<Site>) {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         let report = mem::take(&mut known.is_file_outdated).then(|| known.report());
         let Some(file) = &mut known.file else { return };
         if let Some(report) = report {

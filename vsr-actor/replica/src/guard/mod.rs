@@ -32,11 +32,12 @@ pub use thread::{
 };
 
 use crate::util::{clock::is_paused, tasks::Boxed};
+use parking_lot::Mutex;
 use pool::Pool;
 use std::{
     collections::HashMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -86,13 +87,13 @@ impl Guard {
 
     fn pool(&self, class: Class) -> Option<Arc<Pool>> {
         let create = || Arc::new(Pool::new(class, self.culprits.clone()));
-        (!is_paused()).then(|| lock(&self.pools).entry(class).or_insert_with(create).clone())
+        (!is_paused()).then(|| self.pools.lock().entry(class).or_insert_with(create).clone())
     }
 
     /// Returns the permits for concurrent reads of one site. Without them, many callers could take all threads before
     /// the first one times out.
     pub fn turns_at(&self, site: Site) -> Arc<Semaphore> {
-        let mut all = lock(&self.turns);
+        let mut all = self.turns.lock();
         if let Some(turns) = all.get(&site).and_then(Weak::upgrade) {
             return turns;
         }
@@ -108,7 +109,7 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        lock(&self.pools).values().for_each(|pool| pool.close());
+        self.pools.lock().values().for_each(|pool| pool.close());
     }
 }
 
@@ -116,10 +117,4 @@ impl fmt::Debug for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Guard").finish_non_exhaustive()
     }
-}
-
-/// The application's panics are caught before they reach one of this module's locks.
-#[inline]
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

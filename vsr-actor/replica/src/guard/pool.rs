@@ -1,14 +1,15 @@
 //! The threads of one class of code, and the watchdog that replaces those which block.
 
 use super::{
-    Class, Code, Culprits, Fault, STACK_BYTES, Stopped, lock,
+    Class, Code, Culprits, Fault, STACK_BYTES, Stopped,
     task::Task,
     thread::{Activity, ROUND, attach, detach},
 };
+use parking_lot::{Condvar, Mutex};
 use std::{
     collections::VecDeque,
     io,
-    sync::{Arc, Condvar, Mutex, PoisonError},
+    sync::Arc,
     thread::{self, available_parallelism},
     time::Duration,
 };
@@ -58,20 +59,21 @@ impl Pool {
 
     /// Lets idle threads end at once.
     pub(super) fn close(&self) {
-        lock(&self.state).is_closed = true;
+        self.state.lock().is_closed = true;
         self.has_work.notify_all();
     }
 
     pub(super) fn check_room(&self) -> Result<(), Stopped> {
-        if lock(&self.state).lost < LOST_THREADS_MAX { Ok(()) } else { Err(exhausted()) }
+        if self.state.lock().lost < LOST_THREADS_MAX { Ok(()) } else { Err(exhausted()) }
     }
 
     pub(super) fn schedule(self: &Arc<Self>, task: Arc<Task>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.queue.push_back(task);
         if state.queue.len() <= state.idle {
             drop(state);
-            return self.has_work.notify_one();
+            self.has_work.notify_one();
+            return;
         }
         if state.threads.len() - state.lost >= self.width {
             return;
@@ -123,16 +125,16 @@ impl Pool {
         // All replicas check the stored actors at about the same time, so the first crash must already tell why.
         attach(activity.clone(), self.culprits.clone(), self.code == Code::Load);
         while let Some(task) = self.next_task(activity) {
-            lock(activity).task = Some(task.clone());
+            activity.lock().task = Some(task.clone());
             task.run();
 
-            let mut activity = lock(activity);
+            let mut activity = activity.lock();
             activity.task = None;
             activity.rounds_in_task = 0;
         }
 
         detach();
-        let lost_at = lock(activity).lost_at;
+        let lost_at = activity.lock().lost_at;
         if let Some(site) = lost_at {
             self.culprits.thread_ended(site);
         }
@@ -140,14 +142,13 @@ impl Pool {
 
     /// Returns `None` once the thread has left the pool.
     fn next_task(&self, activity: &Arc<Mutex<Activity>>) -> Option<Arc<Task>> {
-        let mut state = lock(&self.state);
-        if lock(activity).lost_at.is_some() {
+        let mut state = self.state.lock();
+        if activity.lock().lost_at.is_some() {
             state.lost -= 1;
         } else {
             state.idle += 1;
             let must_wait = |state: &mut State| state.queue.is_empty() && !state.is_closed;
-            let waited = self.has_work.wait_timeout_while(state, IDLE_MAX, must_wait);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.has_work.wait_while_for(&mut state, must_wait, IDLE_MAX);
             state.idle -= 1;
             if let Some(task) = state.queue.pop_front() {
                 return Some(task);
@@ -159,7 +160,7 @@ impl Pool {
     }
 
     fn be_watched(self: &Arc<Self>) -> io::Result<()> {
-        let mut watched = lock(&WATCHED);
+        let mut watched = WATCHED.lock();
         if watched.is_empty() {
             thread::Builder::new().name("vsr-watchdog".into()).spawn(watch)?;
         }
@@ -171,10 +172,10 @@ impl Pool {
 
     /// Does one round of the watchdog. Returns whether the pool needs more.
     fn inspect(self: &Arc<Self>) -> bool {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         let mut blocked = 0;
         for activity in &state.threads {
-            let mut activity = lock(activity);
+            let mut activity = activity.lock();
             if activity.task.is_some() && activity.lost_at.is_none() {
                 activity.rounds_in_task += 1;
                 activity.rounds_at_site += 1;
@@ -216,7 +217,7 @@ impl Pool {
 fn watch() {
     loop {
         thread::sleep(ROUND);
-        let mut watched = lock(&WATCHED);
+        let mut watched = WATCHED.lock();
         watched.retain(Pool::inspect);
         if watched.is_empty() {
             return;

@@ -1,15 +1,16 @@
 //! A future that the threads of a pool poll. A tokio runtime cannot replace a worker that blocks, so it only provides
 //! the timers and sockets.
 
-use super::{Code, Fault, Site, lock, pool::Pool, thread};
+use super::{Code, Fault, Site, pool::Pool, thread};
 use crate::util::{
     panics::{self, caught},
     tasks::Boxed,
 };
+use parking_lot::Mutex;
 use std::{
     mem,
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll, Wake, Waker},
     time::Duration,
 };
@@ -115,7 +116,7 @@ impl Task {
     pub(super) fn run(self: &Arc<Self>) {
         let _runtime = self.runtime.enter();
         let _logs = self.logs.as_ref().map(dispatcher::set_default);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let mut future = state.future.take();
         let is_cancelled = state.is_cancelled;
         state.is_woken = false;
@@ -148,7 +149,7 @@ impl Task {
     }
 
     fn suspend(self: &Arc<Self>, future: Boxed<'static, ()>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.future = Some(future);
         if state.is_woken {
             drop(state);
@@ -162,7 +163,7 @@ impl Task {
     }
 
     fn end(&self, outcome: Result<(), Stopped>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.is_cancelled = true;
         state.outcome.get_or_insert(outcome);
         let waiter = state.waiter.take();
@@ -176,7 +177,7 @@ impl Task {
 
 impl Wake for Task {
     fn wake(self: Arc<Self>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if !mem::replace(&mut state.is_woken, true) && state.future.is_some() {
             drop(state);
             self.pool.schedule(self.clone());
@@ -188,7 +189,7 @@ impl Place {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Stopped>> {
         match self {
             Self::Pool(task) => {
-                let mut state = lock(&task.state);
+                let mut state = task.state.lock();
                 state.waiter = Some(context.waker().clone());
                 state.outcome.clone().map_or(Poll::Pending, Poll::Ready)
             }
@@ -207,7 +208,7 @@ impl Drop for Place {
         match self {
             // The application's destructors run on the pool too.
             Self::Pool(task) => {
-                lock(&task.state).is_cancelled = true;
+                task.state.lock().is_cancelled = true;
                 task.wake_by_ref();
             }
             Self::Runtime(task) => task.abort(),

@@ -3,14 +3,14 @@
 use super::{
     Class, Culprits, Enclosing, Fault, Site,
     culprits::{Admission, Refusal},
-    lock,
     task::Task,
 };
 use crate::util::panics::caught;
+use parking_lot::Mutex;
 use std::{
     cell::RefCell,
     mem,
-    sync::{Arc, Mutex, atomic::Ordering::SeqCst},
+    sync::{Arc, atomic::Ordering::SeqCst},
     time::Duration,
 };
 
@@ -113,7 +113,7 @@ fn enter(site: Site, timeout: Option<Duration>) -> Result<Option<Entered>, Fault
 
 /// Restarts the timeout of the running site, which consists of many short calls.
 pub fn note_progress() {
-    with_current(|current| lock(&current.activity).rounds_at_site = 0);
+    with_current(|current| current.activity.lock().rounds_at_site = 0);
 }
 
 /// Waits for the disk, which counts neither against the running site nor on a [`Stopwatch`].
@@ -127,10 +127,10 @@ pub fn unwatched<T>(wait: impl FnOnce() -> T) -> T {
 #[inline]
 pub fn enclosed<T>(enclosing: impl FnOnce() -> Option<Enclosing>, code: impl FnOnce() -> T) -> T {
     let before =
-        with_current(|current| mem::replace(&mut lock(&current.activity).enclosing, enclosing()));
+        with_current(|current| mem::replace(&mut current.activity.lock().enclosing, enclosing()));
     let value = code();
     if let Some(before) = before {
-        with_current(|current| lock(&current.activity).enclosing = before);
+        with_current(|current| current.activity.lock().enclosing = before);
     }
     value
 }
@@ -144,14 +144,14 @@ pub struct Stopwatch {
 impl Stopwatch {
     /// Returns `None` unless the watchdog sees this thread.
     pub fn start() -> Option<Self> {
-        with_current(|current| Self { first_round: lock(&current.activity).rounds_at_any_site + 1 })
+        with_current(|current| Self { first_round: current.activity.lock().rounds_at_any_site + 1 })
     }
 
     /// Fails once the application's code has run on this thread for as long as one site may.
     pub fn check(&self) -> Result<(), Fault> {
         let checked = with_current(|current| {
             let rounds =
-                lock(&current.activity).rounds_at_any_site.saturating_sub(self.first_round);
+                current.activity.lock().rounds_at_any_site.saturating_sub(self.first_round);
             let elapsed = ROUND * u32::try_from(rounds).unwrap_or(u32::MAX);
             let timeout = current.culprits.timeout;
             if elapsed < timeout { Ok(()) } else { Err(Fault::TimedOut(timeout)) }
@@ -234,7 +234,7 @@ impl Current {
 
     #[inline]
     fn show(&self, site: Option<(Site, Duration)>) -> Option<(Site, Duration)> {
-        let mut activity = lock(&self.activity);
+        let mut activity = self.activity.lock();
         activity.rounds_at_site = 0;
         mem::replace(&mut activity.site, site)
     }

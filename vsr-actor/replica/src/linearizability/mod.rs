@@ -37,12 +37,8 @@
 pub mod register;
 mod search;
 
-use std::{
-    collections::HashMap,
-    fmt,
-    hash::Hash,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::HashMap, fmt, hash::Hash};
 
 /// The sequential specification that a history is checked against.
 pub trait Model {
@@ -180,6 +176,10 @@ pub struct Recorder<O, R> {
     recorded: Mutex<Recorded<O, R>>,
 }
 
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl<O, R> std::panic::UnwindSafe for Recorder<O, R> {}
+impl<O, R> std::panic::RefUnwindSafe for Recorder<O, R> {}
+
 struct Recorded<O, R> {
     clock: u64,
     calls: Vec<Call<O, R>>,
@@ -218,7 +218,7 @@ impl<O, R> Recorder<O, R> {
     /// [`into_calls_without`](Self::into_calls_without) instead.
     #[must_use]
     pub fn into_calls(self) -> Vec<Call<O, R>> {
-        self.recorded.into_inner().unwrap_or_else(PoisonError::into_inner).calls
+        self.recorded.into_inner().calls
     }
 
     /// Returns all calls except those in `not_executed`, in the order of their invocation.
@@ -231,7 +231,7 @@ impl<O, R> Recorder<O, R> {
 
     fn recorded(&self) -> MutexGuard<'_, Recorded<O, R>> {
         // Each update completes before any code of the caller can panic.
-        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recorded.lock()
     }
 }
 

@@ -7,7 +7,8 @@ use super::{
     value::{Field, Value},
 };
 use crate::{Outcome, RequestError};
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Level;
 use vsr_core::ReplicaId;
@@ -104,7 +105,7 @@ impl ClientTelemetry {
     }
 
     pub(crate) fn report(&self, event: &ClientEvent) {
-        event.tell(&mut self.meters.lock().unwrap_or_else(PoisonError::into_inner), &self.machine);
+        event.tell(&mut self.meters.lock(), &self.machine);
     }
 
     pub(crate) fn start_request(&self) -> RequestTimer {

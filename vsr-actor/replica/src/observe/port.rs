@@ -6,10 +6,8 @@ use super::{
     meters::{Counter, Gauge, Handle, Labels, Metric, handle, handle_type, meters},
     value::{Field, Value},
 };
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Level;
 use vsr_core::ReplicaId;
@@ -78,7 +76,7 @@ impl PortTelemetry {
     }
 
     pub(crate) fn report(&self, event: &PortEvent) {
-        let meters = &mut *self.meters.lock().unwrap_or_else(PoisonError::into_inner);
+        let meters = &mut *self.meters.lock();
         if matches!(event, PortEvent::Refused { .. }) && !self.logs_refusal() {
             return meters.port_refusals_total.take(1);
         }
@@ -87,7 +85,7 @@ impl PortTelemetry {
 
     /// Refused clients come back each second, and would flood the log.
     fn logs_refusal(&self) -> bool {
-        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = self.refusals.lock();
         refusals.take_if(|(since, _)| since.elapsed() >= Duration::from_secs(60));
         let (_, count) = refusals.get_or_insert_with(|| (Instant::now(), 0));
         *count = count.saturating_add(1);

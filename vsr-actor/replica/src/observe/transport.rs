@@ -8,11 +8,8 @@ use super::{
     value::{Field, Value},
 };
 use crate::{ConnectionError, HandshakeError, PeerRefusal, Side, util::panics::caught};
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tracing::Level;
 use vsr_core::{ClusterId, Incarnation, ReplicaId};
 
@@ -142,7 +139,7 @@ impl TransportTelemetry {
     }
 
     pub(crate) fn counters(&self, peer: ReplicaId) -> PeerCounters {
-        let mut meters = self.meters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut meters = self.meters.lock();
         // Registers the gauge, so that a peer that never connects is visible too.
         meters.transport_connected.take(peer, 0.0);
         PeerCounters {
@@ -165,7 +162,7 @@ impl TransportTelemetry {
         seconds_left: Vec<(&'static str, f64)>,
         is_renewal_failing: bool,
     ) {
-        let mut meters = self.meters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut meters = self.meters.lock();
         meters.transport_certificate_renewal_failing.take(f64::from(u8::from(is_renewal_failing)));
         for (certificate, seconds) in seconds_left {
             meters.transport_certificate_seconds_until_expiry.take(certificate, seconds);
@@ -173,18 +170,18 @@ impl TransportTelemetry {
     }
 
     pub(crate) fn attach(&self, observer: impl Fn(&TransportEvent) + Send + Sync + 'static) {
-        self.observers.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::new(observer));
+        self.observers.lock().push(Arc::new(observer));
     }
 
     /// Reports an event. Every event passes through here.
     pub(crate) fn tell(&self, event: &TransportEvent) {
-        event.tell(&mut self.meters.lock().unwrap_or_else(PoisonError::into_inner), &self.this);
+        event.tell(&mut self.meters.lock(), &self.this);
         // Observers may use the transport, so they are called without the lock.
-        let observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let observers = self.observers.lock().clone();
         for observer in observers {
             if let Err(panic) = caught(|| observer(event)) {
                 tracing::error!(target: "vsr::transport", panic, "a transport observer panicked and was removed");
-                let mut observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut observers = self.observers.lock();
                 observers.retain(|other| !Arc::ptr_eq(other, &observer));
             }
         }

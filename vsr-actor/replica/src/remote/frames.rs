@@ -6,12 +6,9 @@ use super::{
 };
 use crate::{client::activity::Activity, transport::tcp::frame::next_length};
 use bytes::{Buf, Bytes, BytesMut};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Serialize, de::DeserializeOwned};
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf},
     sync::Notify,
@@ -220,7 +217,7 @@ struct OutputState {
 impl FrameQueue {
     fn state(&self) -> MutexGuard<'_, OutputState> {
         // No user code runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Queues a frame, unless the output is closed. Returns false instead if more than `bytes_max` already

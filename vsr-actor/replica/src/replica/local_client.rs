@@ -8,8 +8,9 @@ use crate::{
     },
     util::timers::Timers,
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::{
-    Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+    Arc, OnceLock,
     atomic::{AtomicBool, Ordering, fence},
 };
 use tokio::{runtime::Handle as Runtime, sync::mpsc};
@@ -35,6 +36,9 @@ pub(crate) struct LocalClient<M: StateMachine> {
     /// Cancelled when the driver of `own` has ended.
     has_reported: CancellationToken,
 }
+
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl<M: StateMachine> std::panic::RefUnwindSafe for LocalClient<M> {}
 
 impl<M: StateMachine> LocalClient<M> {
     pub(crate) fn new(
@@ -111,7 +115,7 @@ impl<M: StateMachine> LocalClient<M> {
     }
 
     fn role(&self) -> MutexGuard<'_, Option<Client<M>>> {
-        self.of_role.lock().unwrap_or_else(PoisonError::into_inner)
+        self.of_role.lock()
     }
 
     /// Returns whether the replica's own client, or that of its role, meets a condition.

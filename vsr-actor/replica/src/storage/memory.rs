@@ -2,11 +2,8 @@
 
 use super::{Appended, LogStorage, Persisted};
 use crate::StorageError;
-use std::{
-    collections::VecDeque,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::VecDeque, fmt, sync::Arc};
 use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
 use vsr_disk::{EngineSet, MemoryEngineSet};
 
@@ -37,6 +34,10 @@ use vsr_disk::{EngineSet, MemoryEngineSet};
 /// ```
 #[derive(Clone, Default)]
 pub struct MemoryStorage(Arc<Mutex<Stored>>);
+
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl std::panic::UnwindSafe for MemoryStorage {}
+impl std::panic::RefUnwindSafe for MemoryStorage {}
 
 #[derive(Default)]
 struct Stored {
@@ -97,8 +98,8 @@ impl MemoryStorage {
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
-        // Every step of a write leaves the contents consistent, so a poisoned lock can be ignored.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        // Every step of a write leaves the contents consistent, so they are valid after a panic.
+        self.0.lock()
     }
 }
 

@@ -11,10 +11,11 @@ pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 
 use crate::StorageError;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -234,8 +235,8 @@ impl Persisted {
     }
 
     fn events(&self) -> MutexGuard<'_, StorageEvents> {
-        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
-        let events = self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
+        // Every change under the lock is a single assignment, so a panic leaves nothing half changed.
+        let events = self.0.events.lock();
         self.0.has_news.store(true, Ordering::Release);
         events
     }

@@ -4,11 +4,12 @@ use super::{
     Transport,
     link::{Link, LinkSpeed},
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -38,6 +39,9 @@ pub(crate) struct Network {
     version: AtomicU64,
     table: Mutex<Table>,
 }
+
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl std::panic::RefUnwindSafe for Network {}
 
 #[derive(Default)]
 struct Table {
@@ -136,7 +140,7 @@ impl Network {
     fn table(&self) -> MutexGuard<'_, Table> {
         // Each change is a single call to a standard collection, so a panic cannot leave the table
         // inconsistent.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     fn routes_of(self: &Arc<Self>, from: ReplicaId) -> (Vec<Route>, Vec<RuleFn>) {

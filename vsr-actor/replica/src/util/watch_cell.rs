@@ -1,9 +1,10 @@
 //! A watched value that changes often and is seldom read. A change notifies watchers only if one is waiting.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -18,6 +19,9 @@ pub(crate) struct WatchCell<T> {
     changed: Notify,
     ended: Notify,
 }
+
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl<T> std::panic::RefUnwindSafe for WatchCell<T> {}
 
 #[derive(Debug)]
 struct Versioned<T> {
@@ -90,8 +94,8 @@ impl<T: Clone> WatchCell<T> {
     }
 
     fn shown(&self) -> MutexGuard<'_, Versioned<T>> {
-        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+        // Every change under the lock is a single assignment, so a panic leaves nothing half changed.
+        self.shown.lock()
     }
 }
 

@@ -9,10 +9,8 @@ use crate::{
     program::TOKEN_VARIABLE,
 };
 use hyper::{Request, StatusCode, header::AUTHORIZATION};
-use std::{
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::{net::IpAddr, sync::Arc};
 use tokio::time::sleep_until;
 
 /// The default admits programs on this machine, and pages that this port has served.
@@ -112,7 +110,7 @@ impl Guard {
     ) -> Result<(), (StatusCode, String)> {
         let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(()) };
         let Some(guess) = guess else { return Err((StatusCode::UNAUTHORIZED, advice.clone())) };
-        let is_right = secret.lock().unwrap_or_else(PoisonError::into_inner).is(guess);
+        let is_right = secret.lock().is(guess);
         let Ok(turn) = self.throttle.attempt(from, b"", guess, is_right) else {
             let text = "too many wrong passwords or tokens came from this address: try again later";
             return Err((StatusCode::TOO_MANY_REQUESTS, text.into()));

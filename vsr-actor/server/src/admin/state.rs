@@ -9,10 +9,11 @@ use crate::{
     settings::{Options, Peer, StoredWhen},
     versions::Versions,
 };
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use tokio::time::timeout;
@@ -74,12 +75,12 @@ impl ProcessState {
     }
 
     pub(crate) fn enter(&self, phase: Phase) {
-        *self.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+        *self.phase.lock() = phase;
     }
 
     fn phase(&self) -> Phase {
         // The value is replaced by a single assignment, so it is valid even after a panic.
-        self.phase.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.phase.lock().clone()
     }
 
     /// Checks liveness. Fails only if the replica has failed.

@@ -7,11 +7,11 @@
 //! Repeating a wrong password is not a guess. Repeats have a separate schedule, so that a client with an
 //! outdated password does not delay the other clients on its machine.
 
+use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
     hash::{BuildHasher as _, RandomState},
     net::{IpAddr, Ipv6Addr},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 use tokio::time::Instant;
@@ -35,6 +35,9 @@ pub struct AuthThrottle {
     /// Keyed, so that a client cannot construct a collision.
     hasher: RandomState,
 }
+
+// Programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl std::panic::RefUnwindSafe for AuthThrottle {}
 
 #[derive(Debug)]
 struct Address {
@@ -72,7 +75,7 @@ impl AuthThrottle {
     ) -> Result<Instant, Crowded> {
         let (hash, now) = (self.hasher.hash_one((user, password)), Instant::now());
         // No change can be left half done.
-        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut addresses = self.addresses.lock();
         let mut from = network(from);
         if addresses.len() >= ADDRESSES_MAX && !addresses.contains_key(&from) {
             addresses.retain(|_, it| !it.guesses.is_idle(now) || !it.repeats.is_idle(now));

@@ -1,14 +1,9 @@
 //! The file that grants routes and keys to tokens. It has only their hashes.
 
+use parking_lot::RwLock;
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
-use std::{
-    collections::HashMap,
-    fs,
-    path::PathBuf,
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{collections::HashMap, fs, path::PathBuf, sync::Arc, time::Duration};
 use tracing::{error, info, warn};
 use vsr_actor::{
     ReplicaId,
@@ -71,14 +66,12 @@ impl Tokens {
         let invalid =
             |reason| format!("cannot use the --http-tokens file {}: {reason}", self.path.display());
         let text = fs::read_to_string(&self.path).map_err(|error| invalid(error.to_string()))?;
-        if self.current.read().unwrap_or_else(PoisonError::into_inner).text.as_ref() == Some(&text)
-        {
+        if self.current.read().text.as_ref() == Some(&text) {
             return Ok(false);
         }
 
         let grants = parse(&text, &self.gateway).map_err(invalid)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) =
-            Accepted { text: Some(text), grants };
+        *self.current.write() = Accepted { text: Some(text), grants };
         Ok(true)
     }
 
@@ -105,7 +98,7 @@ impl Tokens {
     pub(super) fn authorize(&self, access: &Access) -> Result<String, Problem> {
         // The time of the lookup depends only on the hash, which reveals nothing about a valid token.
         let hash = sha256_hex(access.bearer_token()?);
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.read();
         let Some(grants) = current.grants.get(&hash) else {
             return Err(Problem::unauthenticated("the token is unknown or was revoked"));
         };

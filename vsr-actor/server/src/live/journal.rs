@@ -1,10 +1,8 @@
 //! Keeps the most recent events that matter to an operator.
 
 use super::update::{EventLine, now};
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::{collections::VecDeque, sync::Arc};
 use vsr_actor::{
     Observer, Record,
     observe::{COMMON_FIELDS, Definition, Value},
@@ -30,7 +28,7 @@ struct RecentEvents {
 impl Journal {
     /// Returns the events after the first `seen`, and the total number so far.
     pub(super) fn since(&self, seen: usize) -> (Vec<EventLine>, usize) {
-        let pages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let pages = self.0.lock();
         let new = pages.last.iter().skip(seen.saturating_sub(pages.before)).cloned();
         (new.collect(), pages.before + pages.last.len())
     }
@@ -56,7 +54,7 @@ impl Observer for Journal {
             meaning: clause(definition.meaning).to_owned(),
             fields: fields.join(", ").chars().take(FIELDS_CHARS_MAX).collect(),
         };
-        let mut pages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pages = self.0.lock();
         if pages.last.len() == EVENTS_MAX {
             pages.last.pop_front();
             pages.before += 1;

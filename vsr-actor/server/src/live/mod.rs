@@ -24,12 +24,10 @@ use hyper::{
     header::{CONTENT_SECURITY_POLICY, HeaderValue},
 };
 use journal::Journal;
+use parking_lot::Mutex;
 use rates::Rates;
 use replicas::replicas;
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::Semaphore,
     time::{Instant, MissedTickBehavior, interval},
@@ -115,12 +113,12 @@ impl Live {
 
     /// Starts showing `group`.
     pub(crate) fn show(&self, group: Group) {
-        *lock(&self.0.group) = Some(group);
+        *self.0.group.lock() = Some(group);
     }
 
     /// Returns `None` while the process is starting.
     pub(crate) fn group(&self) -> Option<Group> {
-        lock(&self.0.group).clone()
+        self.0.group.lock().clone()
     }
 
     /// Takes a sample every second until dropped. This also keeps the metrics from buffering more than a
@@ -138,8 +136,8 @@ impl Live {
             let now = Instant::now();
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));
             actors.sample(program, self.group()).await;
-            *lock(&self.0.actor_types) = actors.types();
-            *lock(&self.0.panels) = [
+            *self.0.actor_types.lock() = actors.types();
+            *self.0.panels.lock() = [
                 actors.panels(program),
                 figures::read(&program.panels, &metrics),
                 open_ports(program),
@@ -189,7 +187,7 @@ impl Live {
     }
 
     fn rates<T>(&self, access: impl FnOnce(&mut Rates) -> T) -> T {
-        access(&mut lock(&self.0.rates))
+        access(&mut self.0.rates.lock())
     }
 
     /// Returns the changes since `seen`, and the new cursor.
@@ -198,8 +196,8 @@ impl Live {
         let (events, events_seen) = self.0.journal.since(seen.events);
         let mut update =
             Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
-        update.panels = lock(&self.0.panels).clone();
-        update.actor_types = lock(&self.0.actor_types).clone();
+        update.panels = self.0.panels.lock().clone();
+        update.actor_types = self.0.actor_types.lock().clone();
         update.program = self.0.program.name.into();
         update.console = self.0.program.console.as_ref().map(ConsoleInfo::from);
         if let Some(group) = self.group() {
@@ -233,11 +231,6 @@ impl Live {
         let (replicas, tolerance) = (Some(update.replicas.clone()), update.fault_tolerance.clone());
         (update, Cursor { seconds: seconds_seen, events: events_seen, replicas, tolerance })
     }
-}
-
-/// No value under these locks can be left half changed, so it is valid even after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn is_connected(peer: &TcpPeer) -> bool {

@@ -1,9 +1,10 @@
 //! Passes log lines to a thread of their own, so that a reader that stalls holds up no replica.
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     io::{self, Write},
     mem,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread,
     time::Duration,
 };
@@ -50,7 +51,7 @@ impl LogQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn next_lines(&self) -> Vec<u8> {
@@ -58,8 +59,7 @@ impl LogQueue {
         state.is_writing = false;
         self.has_changed.notify_all();
 
-        let waited = self.has_changed.wait_while(state, |state| state.waiting.is_empty());
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        self.has_changed.wait_while(&mut state, |state| state.waiting.is_empty());
         state.is_writing = true;
         state.report_dropped();
         mem::take(&mut state.waiting)
@@ -73,7 +73,7 @@ impl LogQueue {
         self.has_changed.notify_all();
 
         let is_busy = |state: &mut State| state.is_writing || !state.waiting.is_empty();
-        drop(self.has_changed.wait_timeout_while(state, patience, is_busy));
+        self.has_changed.wait_while_for(&mut state, is_busy, patience);
     }
 }
 

@@ -2,12 +2,8 @@
 
 use super::{Settings, parse_password};
 use crate::auth::Password;
-use std::{
-    fmt, fs,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{fmt, fs, path::PathBuf, sync::Arc, time::Duration};
 use tracing::{error, info};
 use vsr_actor::pki::{Reloaded, keep_reloading};
 
@@ -55,9 +51,7 @@ impl SecretFile {
         };
 
         let file = Arc::new(Mutex::new(self));
-        let reload = move || {
-            file.lock().unwrap_or_else(PoisonError::into_inner).reload(admin_token.as_deref())
-        };
+        let reload = move || file.lock().reload(admin_token.as_deref());
         keep_reloading(INTERVAL, reload, report).await;
     }
 
@@ -75,7 +69,7 @@ impl SecretFile {
             }
             (Kind::AdminToken, None) => Ok(false),
             (Kind::AdminToken, Some(token)) => {
-                *token.lock().unwrap_or_else(PoisonError::into_inner) = parse_password(&content)?;
+                *token.lock() = parse_password(&content)?;
                 self.in_use = content;
                 Ok(true)
             }

@@ -10,10 +10,11 @@ use client::Connector;
 pub(crate) use client::{ClientTls, explain};
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
+use parking_lot::RwLock;
 use std::{
     fmt, io,
     path::PathBuf,
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 use tokio::{
@@ -81,6 +82,10 @@ pub struct Tls {
     loaded: Arc<RwLock<Arc<Loaded>>>,
 }
 
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl std::panic::UnwindSafe for Tls {}
+impl std::panic::RefUnwindSafe for Tls {}
+
 /// What new connections use.
 struct Loaded {
     config: Arc<ServerConfig>,
@@ -107,11 +112,11 @@ impl Tls {
     }
 
     fn loaded(&self) -> Arc<Loaded> {
-        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.loaded.read().clone()
     }
 
     fn install(&self, loaded: Loaded) {
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
+        *self.loaded.write() = Arc::new(loaded);
     }
 
     /// Uses the files if they have changed and clients would accept the certificate. Returns whether they

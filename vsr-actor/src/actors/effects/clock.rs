@@ -1,7 +1,7 @@
 //! A runner's estimate of the replicated time.
 
 use crate::actors::model::limits::nanoseconds;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The time of the last operation that the runner has seen, and when it first saw that.
@@ -13,7 +13,7 @@ impl ReplicatedClock {
     }
 
     pub(super) fn observe(&self, time: u64) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if time > last.0 {
             *last = (time, Instant::now());
         }
@@ -21,7 +21,7 @@ impl ReplicatedClock {
 
     /// Returns nanoseconds since the Unix epoch. They lag by about the duration of a commit.
     pub(in crate::actors) fn now(&self) -> u64 {
-        let (time, seen_at) = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (time, seen_at) = *self.0.lock();
         time.saturating_add(nanoseconds(seen_at.elapsed()))
     }
 }

@@ -2,10 +2,10 @@
 //! nor effects of other types. The attempts themselves run on the threads of the [guard](crate::guard).
 
 use crate::{actors::state::effects::Kind, guard::STACK_BYTES, util::is_paused};
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     io,
-    sync::{Mutex, PoisonError},
     thread::available_parallelism,
 };
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -20,7 +20,7 @@ pub(super) fn runtime_for(kind: Kind) -> io::Result<Handle> {
         return Ok(Handle::current());
     }
 
-    let mut runtimes = RUNTIMES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut runtimes = RUNTIMES.lock();
     let runtime = match runtimes.entry(kind) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => entry.insert(build_runtime()?),

@@ -15,12 +15,10 @@ use crate::{
     },
     util::mix,
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 /// Checks that this binary, whose version it takes, could run a pending effect.
@@ -50,7 +48,7 @@ pub(in crate::actors) struct Catalog {
 
 impl Catalog {
     pub(in crate::actors) fn effects(&self) -> MutexGuard<'_, BTreeMap<Kind, TryEffect>> {
-        self.effects.lock().unwrap_or_else(PoisonError::into_inner)
+        self.effects.lock()
     }
 
     pub(in crate::actors) fn add_effect(&self, kind: Kind, trial: TryEffect) {

@@ -1,10 +1,8 @@
 //! Names a group's actors in the events of its replicas.
 
 use crate::actors::handler::type_list::{ActorTypes, for_each};
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
 
 /// Returns a text such as `actors (product, order)`. The replica's task runs no handler, but applies the results of many
 /// actors at once, so its events cannot blame a single one.
@@ -18,7 +16,7 @@ pub(super) fn of<T: ActorTypes>() -> &'static str {
 fn interned(text: String) -> &'static str {
     static KNOWN: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     let text = known.get(text.as_str()).copied().unwrap_or_else(|| text.leak());
     known.insert(text);
     text

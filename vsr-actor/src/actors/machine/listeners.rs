@@ -1,7 +1,7 @@
 //! Wakes the runners that wait for a change in one replica's table of effects.
 
 use crate::actors::{model::Position, state::effects::EffectTable};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 #[derive(Default)]
@@ -18,7 +18,7 @@ pub(in crate::actors) enum Seen {
 impl Listeners {
     pub(in crate::actors) fn listen(&self, seen: Seen) -> oneshot::Receiver<()> {
         let (sender, change) = oneshot::channel();
-        let mut listeners = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = self.0.lock();
         listeners.retain(|(_, sender)| !sender.is_closed());
         listeners.push((seen, sender));
         change
@@ -27,7 +27,7 @@ impl Listeners {
     /// Wakes the runners whose readings are outdated, by dropping their senders.
     #[inline]
     pub(in crate::actors) fn wake(&mut self, table: &EffectTable) {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).retain(|(seen, _)| match *seen {
+        self.0.get_mut().retain(|(seen, _)| match *seen {
             Seen::News(news) => news == table.news(),
             Seen::Revision(revision) => revision == table.revision,
         });

@@ -107,6 +107,10 @@ pub struct Actors<T, const VERSION: u32 = 0> {
     types: PhantomData<fn(T)>,
 }
 
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl<T, const VERSION: u32> std::panic::UnwindSafe for Actors<T, VERSION> {}
+impl<T, const VERSION: u32> std::panic::RefUnwindSafe for Actors<T, VERSION> {}
+
 /// # Panics
 /// If two types have the same name, or if a type's [`SINCE`](Actor::SINCE) is above `VERSION`.
 impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {

@@ -16,11 +16,12 @@ use crate::{
     guard::Site,
     util::mix,
 };
+use parking_lot::{Mutex, MutexGuard};
 use smol_str::SmolStr;
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 use vsr_core::OpNumber;
 use vsr_replica::internal::test_commit;
@@ -137,7 +138,7 @@ impl Member {
     }
 
     pub(in crate::actors) fn group(&self) -> MutexGuard<'_, TestGroup> {
-        lock(&self.group)
+        self.group.lock()
     }
 
     pub(in crate::actors) fn with_stored<T>(&self, action: impl FnOnce(&mut Stored) -> T) -> T {
@@ -153,11 +154,11 @@ impl Member {
     }
 
     pub(in crate::actors) fn conditions(&self) -> Conditions {
-        self.with_stored(|stored| *lock(&stored.conditions))
+        self.with_stored(|stored| *stored.conditions.lock())
     }
 
     pub(super) fn change_conditions(&self, change: impl FnOnce(&mut Conditions)) {
-        self.with_stored(|stored| change(&mut lock(&stored.conditions)));
+        self.with_stored(|stored| change(&mut stored.conditions.lock()));
     }
 
     /// Returns the earliest timer of the actors that share this one's clock: its time, and its actor.
@@ -264,7 +265,7 @@ impl Member {
         let used = mem::take(&mut self.group().used);
 
         for actor in used {
-            let other = lock(&self.group().stored(&actor).conditions).version;
+            let other = self.group().stored(&actor).conditions.lock().version;
             assert!(
                 other == own,
                 "{} runs at version {own}, but its transaction uses {actor} at version {other}: a group has one \
@@ -368,9 +369,4 @@ impl Stored {
     pub(super) fn effect(&mut self, id: Position) -> Option<&mut Requested> {
         self.effects.iter_mut().find(|requested| requested.id == id)
     }
-}
-
-/// A test may catch a panic, and then look at its actors.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -81,6 +81,10 @@ pub struct TestActor<A> {
     actor: PhantomData<fn(A)>,
 }
 
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl<A> std::panic::UnwindSafe for TestActor<A> {}
+impl<A> std::panic::RefUnwindSafe for TestActor<A> {}
+
 impl<A: Actor> TestActor<A> {
     /// Creates an actor that has no state yet. The time is the start of 2030 in UTC, and the version is
     /// [`Actor::SINCE`].

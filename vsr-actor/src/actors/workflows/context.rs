@@ -28,12 +28,13 @@ use crate::{
     },
     util::mix,
 };
+use parking_lot::MutexGuard;
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{
     fmt,
     marker::PhantomData,
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 

@@ -2,10 +2,11 @@
 
 use super::{launching::AnyHandle, storage::ReplicaStorage};
 use crate::{Health, ReplicaError, Status};
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
@@ -56,6 +57,6 @@ impl Slot {
 
     pub(super) fn state(&self) -> MutexGuard<'_, SlotState> {
         // Only single assignments happen under this lock, so the state stays consistent after a panic.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -13,13 +13,14 @@ pub use stored::{Reopened, StoredGroup};
 
 use crate::{Handle, ReplicaBuilder, StateMachine, Transport};
 use hosted::Hosted;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::{
     collections::HashMap,
     fmt,
     path::PathBuf,
     pin::{Pin, pin},
     sync::{
-        Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -155,7 +156,7 @@ impl Node {
     pub fn new(id: ReplicaId, transport: impl Transport + Clone) -> Self {
         let transport = Mutex::new(transport);
         // A panic in `clone` leaves the original unchanged.
-        let clone = move || transport.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let clone = move || transport.lock().clone();
         let inner = Inner {
             id,
             transport: Box::new(move || Box::new(clone())),
@@ -494,11 +495,11 @@ impl Inner {
 
     // Each change of the table is a single call into the map, so it stays consistent after a panic.
     fn routes(&self) -> RwLockReadGuard<'_, HashMap<GroupId, Route>> {
-        self.routes.read().unwrap_or_else(PoisonError::into_inner)
+        self.routes.read()
     }
 
     fn change(&self) -> RwLockWriteGuard<'_, HashMap<GroupId, Route>> {
-        self.routes.write().unwrap_or_else(PoisonError::into_inner)
+        self.routes.write()
     }
 }
 

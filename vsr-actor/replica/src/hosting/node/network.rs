@@ -2,11 +2,12 @@
 
 use super::{Inner, Node};
 use crate::Transport;
+use parking_lot::RwLock;
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, PoisonError, RwLock, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -27,6 +28,9 @@ struct Table {
     version: AtomicU64,
 }
 
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl std::panic::RefUnwindSafe for Table {}
+
 impl NodeNetwork {
     /// Creates a node and connects it, replacing any previous node with the same id.
     #[must_use]
@@ -45,29 +49,25 @@ impl NodeNetwork {
 
     /// Connects a node, so that it receives the messages for its id.
     pub fn connect(&self, node: &Node) {
-        self.0
-            .nodes
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node.id(), node.downgrade());
+        self.0.nodes.write().insert(node.id(), node.downgrade());
         self.0.version.fetch_add(1, Ordering::Release);
     }
 
     /// Disconnects node `id`. Messages from and to it are lost until it is connected again.
     pub fn disconnect(&self, id: ReplicaId) {
-        self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        self.0.nodes.write().remove(&id);
         self.0.version.fetch_add(1, Ordering::Release);
     }
 
     fn target(&self, from: ReplicaId, to: ReplicaId) -> Option<Arc<Inner>> {
-        let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.0.nodes.read();
         nodes.get(&to).filter(|_| nodes.contains_key(&from)).and_then(Weak::upgrade)
     }
 }
 
 impl fmt::Debug for NodeNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.0.nodes.read();
         f.debug_tuple("NodeNetwork").field(&nodes.keys()).finish()
     }
 }

@@ -2,11 +2,12 @@
 
 use super::RegistryError;
 use crate::{Handle, StateMachine, replica::handle::WeakHandle};
+use parking_lot::RwLock;
 use std::{
     any::{Any, type_name},
     collections::BTreeMap,
     fmt,
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
 };
 
 /// Finds the replicas of this process by name. Clones refer to the same registry.
@@ -38,6 +39,10 @@ use std::{
 /// ```
 #[derive(Clone, Default)]
 pub struct Registry(Arc<RwLock<BTreeMap<String, Entry>>>);
+
+// Programs may rely on these traits, which a lock of `parking_lot` lacks.
+impl std::panic::UnwindSafe for Registry {}
+impl std::panic::RefUnwindSafe for Registry {}
 
 struct Entry {
     machine: &'static str,
@@ -71,7 +76,7 @@ impl Registry {
         handle: &Handle<M>,
     ) -> Result<(), RegistryError> {
         let name = name.into();
-        let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.write();
         // Remove the names of stopped replicas, so that they do not accumulate.
         entries.retain(|_, entry| entry.handle.runs());
         if entries.contains_key(&name) {
@@ -91,7 +96,7 @@ impl Registry {
     /// [`OtherType`](RegistryError::OtherType) if the replica's state machine is not an `M`.
     pub fn get<M: StateMachine>(&self, name: &str) -> Result<Handle<M>, RegistryError> {
         let not_registered = || RegistryError::NotRegistered { name: name.to_owned() };
-        let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.0.read();
         let entry =
             entries.get(name).filter(|entry| entry.handle.runs()).ok_or_else(not_registered)?;
         let Some(handle) = entry.handle.as_any().downcast_ref::<WeakHandle<M>>() else {
@@ -103,14 +108,14 @@ impl Registry {
 
     /// Removes a name, and returns `true` if it was in use. The replica keeps running.
     pub fn unregister(&self, name: &str) -> bool {
-        let removed = self.0.write().unwrap_or_else(PoisonError::into_inner).remove(name);
+        let removed = self.0.write().remove(name);
         removed.is_some_and(|entry| entry.handle.runs())
     }
 
     /// Returns the names that are in use, in ascending order.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.0.read();
         entries
             .iter()
             .filter(|(_, entry)| entry.handle.runs())

@@ -1,7 +1,8 @@
 //! Captures telemetry as an observer, a tracing subscriber and a metrics recorder at once.
 
 use crate::observe::{Observer, Record, Value};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use parking_lot::Mutex;
+use std::sync::{Arc, Once};
 use tracing::{
     Event, Level, Subscriber,
     field::{Field, Visit},
@@ -85,21 +86,17 @@ impl SpanHeard {
     }
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Capture {
     pub(super) fn observed(&self) -> Vec<Heard> {
-        lock(&self.observed).clone()
+        self.observed.lock().clone()
     }
 
     pub(super) fn traced(&self) -> Vec<Heard> {
-        lock(&self.traced).clone()
+        self.traced.lock().clone()
     }
 
     pub(super) fn spans(&self) -> Vec<SpanHeard> {
-        lock(&self.spans).clone()
+        self.spans.lock().clone()
     }
 
     pub(super) fn named(&self, name: &str) -> Vec<Heard> {
@@ -112,7 +109,7 @@ impl Observer for Capture {
         let definition = record.definition();
         let fields = record.fields().map(|(name, value)| (name, owned(value))).collect();
         let (name, target, level) = (definition.name, definition.target, definition.level);
-        lock(&self.observed).push(Heard { name, target, level, fields });
+        self.observed.lock().push(Heard { name, target, level, fields });
     }
 }
 
@@ -154,21 +151,21 @@ impl Subscriber for Capture {
     fn new_span(&self, attributes: &span::Attributes<'_>) -> span::Id {
         let mut fields = Fields::default();
         attributes.record(&mut fields);
-        let mut spans = lock(&self.spans);
+        let mut spans = self.spans.lock();
         spans.push(SpanHeard { name: attributes.metadata().name(), fields: fields.0, handles: 1 });
         span::Id::from_u64(spans.len() as u64)
     }
     fn record(&self, id: &span::Id, values: &span::Record<'_>) {
         let mut fields = Fields::default();
         values.record(&mut fields);
-        lock(&self.spans)[id.into_u64() as usize - 1].fields.append(&mut fields.0);
+        self.spans.lock()[id.into_u64() as usize - 1].fields.append(&mut fields.0);
     }
     fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
     fn event(&self, event: &Event<'_>) {
         let mut fields = Fields::default();
         event.record(&mut fields);
         let metadata = event.metadata();
-        lock(&self.traced).push(Heard {
+        self.traced.lock().push(Heard {
             name: metadata.name(),
             target: metadata.target(),
             level: *metadata.level(),
@@ -178,11 +175,11 @@ impl Subscriber for Capture {
     fn enter(&self, _: &span::Id) {}
     fn exit(&self, _: &span::Id) {}
     fn clone_span(&self, id: &span::Id) -> span::Id {
-        lock(&self.spans)[id.into_u64() as usize - 1].handles += 1;
+        self.spans.lock()[id.into_u64() as usize - 1].handles += 1;
         id.clone()
     }
     fn try_close(&self, id: span::Id) -> bool {
-        let mut spans = lock(&self.spans);
+        let mut spans = self.spans.lock();
         let span = &mut spans[id.into_u64() as usize - 1];
         span.handles -= 1;
         span.is_closed()

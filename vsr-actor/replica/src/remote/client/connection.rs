@@ -21,14 +21,12 @@ use crate::{
     util::panics::caught,
 };
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::type_name,
     collections::BTreeMap,
     convert::Infallible,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 use tokio::{select, sync::mpsc, time::Instant};
 use vsr_core::{OpNumber, Origin, Refusal, Request};
@@ -103,11 +101,11 @@ struct OpenConnection<'a, R> {
 
 impl<R: Send + 'static> OpenConnection<'_, R> {
     fn queries(&self) -> MutexGuard<'_, BTreeMap<u64, SentQuery>> {
-        self.queries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queries.lock()
     }
 
     fn uploads(&self) -> MutexGuard<'_, Uploads> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uploads.lock()
     }
 
     async fn send(&self, (mut sessions, mut reads): Inboxes) -> CloseReason {

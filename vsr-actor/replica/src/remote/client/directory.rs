@@ -15,10 +15,11 @@ use crate::{
         wire::{CloseReason, GroupStatus, MemberInfo, Welcome},
     },
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -101,7 +102,7 @@ impl<R> Directory<R> {
 
     fn known(&self) -> MutexGuard<'_, Known> {
         // No user code runs under this lock.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Returns the addresses to stay connected to. The seeds are kept, because their names may lead to new

@@ -5,9 +5,10 @@
 //! its handshakes.
 
 use super::directory::Address;
+use parking_lot::Mutex;
 use std::{
     collections::HashMap,
-    sync::{Arc, LazyLock, Mutex, PoisonError, Weak},
+    sync::{Arc, LazyLock, Weak},
 };
 use tokio::{
     runtime,
@@ -36,7 +37,7 @@ pub(super) async fn take_turn(address: &Address) -> Turn {
 }
 
 fn turns_of(route: Route) -> Arc<Semaphore> {
-    let mut by_route = BY_ROUTE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut by_route = BY_ROUTE.lock();
     if let Some(turns) = by_route.get(&route).and_then(Weak::upgrade) {
         return turns;
     }

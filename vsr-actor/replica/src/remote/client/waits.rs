@@ -7,10 +7,8 @@ use crate::{
     Outcome, RequestError,
     util::{ordered_watch, tasks::Tasks},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
 
@@ -36,7 +34,7 @@ impl Waits {
         query: impl Future<Output = Applied> + Send + 'static,
     ) -> Applied {
         let mut outcome = {
-            let mut waits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut waits = self.0.lock();
             waits.retain(|_, wait| wait.outcome.borrow().is_none());
             waits.entry(op).or_insert_with(|| Wait::start(runtime, query)).outcome.clone()
         };

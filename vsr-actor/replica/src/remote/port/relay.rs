@@ -16,12 +16,13 @@ use crate::{
     },
     state_machine::replies::Waiting,
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::Any,
     collections::VecDeque,
     ops::Range,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
@@ -95,11 +96,11 @@ impl<R> Relay<R> {
 
     fn waiting(&self) -> MutexGuard<'_, WaitingRequests> {
         // No user code runs under this lock.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     pub(super) fn uploads(&self) -> MutexGuard<'_, Uploads> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uploads.lock()
     }
 
     /// Takes the requests out of `arrived`, and returns whether the replica must be notified.

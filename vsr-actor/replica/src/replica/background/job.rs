@@ -1,9 +1,7 @@
 //! Runs one blocking job on a background thread.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    thread,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, thread};
 use tokio::{
     sync::oneshot::{self, error::TryRecvError},
     task::spawn_blocking,
@@ -57,7 +55,7 @@ impl<T: Send + 'static> Job<T> {
 fn run_now(work: Box<dyn FnOnce() + Send>) {
     let work = Arc::new(Mutex::new(Some(work)));
     let run = move || {
-        let mut slot = work.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = work.lock();
         if let Some(work) = slot.take() {
             work();
         }

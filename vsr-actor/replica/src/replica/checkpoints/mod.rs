@@ -19,17 +19,13 @@ use crate::{Config, ErrorChain, LogStorage, encoding::on_disk::OnDisk};
 use background_job::BackgroundJob;
 use erasing::Erasing;
 use pacing::Pacing;
+use parking_lot::Mutex;
 use rewriting::Rewriting;
 use scrub::Scrub;
 use shortages::Shortages;
 use space::SpaceWatch;
 use stall::Stall;
-use std::{
-    any::Any,
-    sync::{Arc, Mutex, PoisonError},
-    task::Context,
-    time::Duration,
-};
+use std::{any::Any, sync::Arc, task::Context, time::Duration};
 use vsr_core::{Now, OpNumber, Replica, Snapshot, Time};
 use vsr_disk::{Checkpoint, EngineError, EngineSet, FullSnapshot, Records, RecordsConfig};
 
@@ -182,13 +178,13 @@ impl Checkpoints {
 
     /// Gives up the earlier records, because the log now starts with a whole state.
     pub(super) fn need_no_records(&self) {
-        self.needed.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.needed.lock().clear();
     }
 
     /// Removes what a failed restore has written.
     pub(super) fn remove_unneeded(&self) -> Job<()> {
         let engine_set = self.engine_set.clone();
-        let needed = self.needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let needed = self.needed.lock().clone();
         Job::start(move || engine_set.remove_others(&needed))
     }
 
@@ -225,8 +221,7 @@ impl Checkpoints {
             let in_use = records
                 .into_iter()
                 .chain(snapshot.and_then(checkpoint_of).map(|checkpoint| checkpoint.records()));
-            *self.needed.lock().unwrap_or_else(PoisonError::into_inner) =
-                in_use.map(|records| records.name()).collect();
+            *self.needed.lock() = in_use.map(|records| records.name()).collect();
         }
     }
 
@@ -325,7 +320,7 @@ impl Checkpoints {
             let op = self.seen;
             self.flush.start(self.pacing.paced(move || {
                 checkpoint.iter().for_each(Checkpoint::publish);
-                let needed = needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let needed = needed.lock().clone();
                 engine_set.remove_others(&needed);
                 checkpoint
                     .map_or(Ok(OpNumber(0)), |checkpoint| checkpoint.records().flush().map(|()| op))

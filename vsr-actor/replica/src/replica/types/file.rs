@@ -5,13 +5,7 @@ use crate::{
     StorageError,
     storage::{Pinned, failed_at, types_file},
 };
-use std::{
-    fs,
-    path::PathBuf,
-    sync::{Arc, PoisonError},
-    thread,
-    time::Duration,
-};
+use std::{fs, path::PathBuf, sync::Arc, thread, time::Duration};
 
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -27,14 +21,14 @@ impl TypeCheck {
         let directory =
             Pinned::around(&path).map_err(|error| failed_at(&path.display(), "write", error))?;
         let file = TypesFile { content: fs::read(&path).unwrap_or_default(), path, directory };
-        *self.0.file.lock().unwrap_or_else(PoisonError::into_inner) = Some(file);
+        *self.0.file.lock() = Some(file);
         self.lock().has_file = true;
         self.store()
     }
 
     /// Writes the description if it has changed. Blocks.
     pub(crate) fn store(&self) -> Result<(), StorageError> {
-        let mut file = self.0.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.0.file.lock();
         let description = self.description();
         let Some(file) = file.as_mut().filter(|_| !description.is_empty()) else { return Ok(()) };
         let encoded = description.encode();

@@ -14,10 +14,8 @@ use crate::{
     codec::{Description, Layout, MARK_BYTES, StoredType, is_named},
 };
 use bytes::Bytes;
-use std::{
-    ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{ops::Range, sync::Arc};
 use vsr_core::{Entry, Origin, ReplicaId, State};
 
 /// The type check of one replica. Clones share it, because snapshots are written and restored on other
@@ -132,7 +130,7 @@ impl TypeCheck {
 
     fn lock(&self) -> MutexGuard<'_, Checked> {
         // User code runs under the lock only where its panics are caught.
-        self.0.checked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.checked.lock()
     }
 
     /// Sends warnings to the observers of a replica.

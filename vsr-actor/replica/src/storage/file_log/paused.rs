@@ -3,9 +3,10 @@
 //! In tests, a paused clock jumps to the next timer whenever the runtime is idle, so timeouts would expire
 //! during each fsync. Only a blocking task prevents that, so one runs while the log has writes in flight.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
 };
 use vsr_core::WriteId;
 
@@ -28,8 +29,8 @@ enum HoldState {
 
 impl Hold {
     fn state(&self) -> MutexGuard<'_, HoldState> {
-        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        // Every change under the lock is a single assignment, so a panic leaves nothing half changed.
+        self.0.lock()
     }
 
     /// Holds the clock until this write completes or stalls. Must be called on the runtime.

@@ -4,10 +4,11 @@
 //! are not needed. One more thread keeps the timers. None of them belongs to a tokio runtime, so writes do
 //! not depend on its blocking pool, its clock or its lifetime.
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread::{self, Thread},
     time::{Duration, Instant},
 };
@@ -85,17 +86,12 @@ enum Schedule {
     Running,
 }
 
-/// Ignores poisoning: no update under these locks can panic halfway, and turns catch their own panics.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Task {
     /// Ensures that a turn starts after this call. Does not wait for a running turn.
     pub(super) fn wake(self: &Arc<Self>) {
-        let before = std::mem::replace(&mut *lock(&self.schedule), Schedule::Due);
+        let before = std::mem::replace(&mut *self.schedule.lock(), Schedule::Due);
         if before == Schedule::Asleep {
-            let mut state = lock(&self.pool.state);
+            let mut state = self.pool.state.lock();
             state.queue.push_back(self.clone());
             self.pool.call_thread(state);
         }
@@ -103,8 +99,8 @@ impl Task {
 
     /// Runs one turn. Returns whether the caller must queue the task again.
     fn run(self: &Arc<Self>) -> bool {
-        *lock(&self.schedule) = Schedule::Running;
-        let mut slot = lock(&self.body);
+        *self.schedule.lock() = Schedule::Running;
+        let mut slot = self.body.lock();
         let Some(body) = &mut *slot else { return false };
         let next = (body.turn)();
         match next {
@@ -113,14 +109,14 @@ impl Task {
                 body.timer = Some(self.pool.set_timer(body.timer, at, self.clone()));
             }
             Next::Never => {
-                drop(body.timer.and_then(|timer| lock(&self.pool.state).timers.remove(&timer)));
+                drop(body.timer.and_then(|timer| self.pool.state.lock().timers.remove(&timer)));
                 *slot = None;
                 return false;
             }
             _ => {}
         }
         drop(slot);
-        let mut schedule = lock(&self.schedule);
+        let mut schedule = self.schedule.lock();
         let is_due = next == Next::Now || *schedule == Schedule::Due;
         *schedule = if is_due { Schedule::Due } else { Schedule::Asleep };
         is_due
@@ -150,7 +146,7 @@ impl Pool {
         &'static self,
         turn: impl FnMut() -> Next + Send + 'static,
     ) -> io::Result<Arc<Task>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if !state.has_timer_thread {
             thread::Builder::new().name("vsr-log-timer".into()).spawn(|| self.keep_time())?;
             state.has_timer_thread = true;
@@ -177,7 +173,7 @@ impl Pool {
             if thread::Builder::new().name("vsr-log".into()).spawn(move || self.serve(id)).is_ok() {
                 return true;
             }
-            state = lock(&self.state);
+            state = self.state.lock();
             state.awake.remove(&id);
         }
         if !std::mem::replace(&mut state.is_watched, true) {
@@ -188,13 +184,13 @@ impl Pool {
 
     /// The loop of a writer thread.
     fn serve(&self, id: u64) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         loop {
             while let Some(task) = state.queue.pop_front() {
                 state.awake.insert(id, Instant::now());
                 drop(state);
                 let again = task.run().then_some(task);
-                state = lock(&self.state);
+                state = self.state.lock();
                 state.queue.extend(again);
             }
             state.awake.remove(&id);
@@ -207,13 +203,13 @@ impl Pool {
                 };
                 drop(state);
                 thread::park_timeout(left);
-                state = lock(&self.state);
+                state = self.state.lock();
             }
         }
     }
 
     fn set_timer(&self, replaced: Option<Timer>, at: Instant, task: Arc<Task>) -> Timer {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.timers.first_key_value().is_none_or(|((first, _), _)| at < *first) {
             self.alarm.notify_one();
         }
@@ -227,16 +223,16 @@ impl Pool {
     /// The loop of the timer thread.
     fn keep_time(&'static self) {
         loop {
-            let backlog = lock(&self.state).queue.len();
+            let backlog = self.state.lock().queue.len();
             for _ in 0..backlog {
-                if !self.call_thread(lock(&self.state)) {
+                if !self.call_thread(self.state.lock()) {
                     break;
                 }
             }
             while let Some(task) = self.take_due() {
                 task.wake();
             }
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.is_watched = !state.queue.is_empty();
             let first = state
                 .timers
@@ -244,21 +240,21 @@ impl Pool {
                 .next()
                 .map(|(at, _)| at.saturating_duration_since(Instant::now()));
             match first.into_iter().chain(state.is_watched.then_some(BACKLOG_CHECK)).min() {
-                Some(time) => drop(self.alarm.wait_timeout(state, time)),
-                None => drop(self.alarm.wait(state)),
+                Some(time) => _ = self.alarm.wait_for(&mut state, time),
+                None => self.alarm.wait(&mut state),
             }
         }
     }
 
     fn take_due(&self) -> Option<Arc<Task>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         Some(state.timers.first_entry().filter(|first| first.key().0 <= Instant::now())?.remove())
     }
 
     /// Returns the number of writer threads and of queued tasks.
     #[cfg(test)]
     pub(super) fn load(&self) -> (usize, usize) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         (state.awake.len() + state.parked.len(), state.queue.len())
     }
 }

@@ -7,11 +7,12 @@ use super::{
 };
 use crate::{Stage, util::random::entropy};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::{
     fmt,
     io::{self, Write},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -62,7 +63,7 @@ impl Stages {
 
     /// Removes the stages' files and prevents new ones, so that the directory can be copied or removed.
     pub(super) fn close(&self) {
-        *self.made.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.made.lock() = None;
         // The next start removes any file that is left.
         for name in self.files.list().iter().flatten().filter(|name| name.starts_with(&self.prefix))
         {
@@ -71,7 +72,7 @@ impl Stages {
     }
 
     fn create(&self) -> io::Result<FileBlob> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.made.lock();
         let made = made.as_mut().ok_or_else(|| io::Error::other("the log is closed"))?;
         *made += 1;
         let name = format!("{}{made:x}", self.prefix);

@@ -9,14 +9,8 @@ use super::{
     stream::Stream,
 };
 use crate::util::panics::caught_future;
-use std::{
-    collections::BTreeSet,
-    io,
-    net::SocketAddr,
-    pin::pin,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, io, net::SocketAddr, pin::pin, time::Duration};
 use tokio::{net::TcpStream, select, time::timeout};
 
 /// How long one source of addresses is tried before the next one starts in parallel. An outdated address
@@ -90,7 +84,7 @@ impl Attempt<'_> {
         }
         let mut reported = AddressError::Unknown { id: peer.id }.into();
         for address in addresses {
-            if !self.tried.lock().unwrap_or_else(PoisonError::into_inner).insert(address) {
+            if !self.tried.lock().insert(address) {
                 continue;
             }
             let error = match connect(address, shared).await {

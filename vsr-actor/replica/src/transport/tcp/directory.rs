@@ -1,11 +1,12 @@
 //! The peers of a transport, by id. The set changes with the membership of its groups.
 
 use super::{handshake::IncomingHello, status::Peer, stream::Stream};
+use parking_lot::RwLock;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -38,7 +39,7 @@ pub(super) struct Directory {
 
 impl Directory {
     pub(super) fn peers(&self) -> Arc<Peers> {
-        self.peers.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.peers.read().clone()
     }
 
     /// Returns a number that changes with the set of peers, so that senders know when to refresh their copy.
@@ -51,13 +52,13 @@ impl Directory {
     }
 
     pub(super) fn add(&self, id: ReplicaId, known: PeerEntry) {
-        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.write();
         Arc::make_mut(&mut peers).insert(id, known);
         self.version.fetch_add(1, Ordering::Release);
     }
 
     pub(super) fn remove(&self, id: ReplicaId) {
-        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.write();
         Arc::make_mut(&mut peers).remove(&id);
         self.version.fetch_add(1, Ordering::Release);
     }

@@ -10,7 +10,8 @@ use super::{
     state::{Newcomers, TransportState},
     status::Peer,
 };
-use std::sync::{Arc, MutexGuard, PoisonError, atomic::Ordering};
+use parking_lot::MutexGuard;
+use std::sync::{Arc, atomic::Ordering};
 use tokio::{sync::mpsc, task::AbortHandle};
 use vsr_core::ReplicaId;
 
@@ -82,7 +83,7 @@ impl TransportState {
 
     /// Held while a peer is added, because two replicas of a node may learn of the same peer at once.
     fn newcomers(&self) -> MutexGuard<'_, Newcomers> {
-        self.newcomers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newcomers.lock()
     }
 
     /// Adds a peer to the directory, without starting its task.

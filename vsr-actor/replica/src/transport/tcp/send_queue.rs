@@ -5,10 +5,8 @@
 //! unreachable.
 
 use super::count::Count;
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::VecDeque;
 use tokio::sync::Notify;
 use vsr_core::{Incarnation, Message};
 
@@ -139,7 +137,7 @@ impl SendQueue {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        // No user code runs under the lock, so poisoning cannot leave the queue inconsistent.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        // No user code runs under the lock, so a panic cannot leave the queue inconsistent.
+        self.waiting.lock()
     }
 }

@@ -7,9 +7,10 @@ use super::{
     status::Peer,
 };
 use crate::{observe::TransportTelemetry, util::random::entropy};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicBool},
 };
 use tokio::{
     runtime::Handle,
@@ -72,7 +73,7 @@ impl TransportState {
     }
 
     pub(super) fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tasks.lock()
     }
 
     pub(super) fn hello(&self, to: ReplicaId, dial: u64) -> Hello {
@@ -86,12 +87,11 @@ impl TransportState {
     }
 
     pub(super) fn delivery(&self) -> Option<Delivery> {
-        self.delivery.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.delivery.read().clone()
     }
 
     pub(super) fn deliver_to(&self, delivery: Delivery) {
-        let former =
-            self.delivery.write().unwrap_or_else(PoisonError::into_inner).replace(delivery);
+        let former = self.delivery.write().replace(delivery);
         // The user's closure is dropped without the lock.
         drop(former);
     }

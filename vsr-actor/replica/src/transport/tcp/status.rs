@@ -5,12 +5,9 @@ use super::{
     processes::PeerProcesses, send_queue::SendQueue, side::Side,
 };
 use crate::observe::{PeerCounters, TransportEvent, TransportTelemetry};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Serialize, Serializer};
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use vsr_core::{GroupId, Incarnation, ReplicaId};
 
@@ -180,7 +177,7 @@ impl Peer {
     }
 
     pub(super) fn places(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        self.places.lock()
     }
 
     /// Records a message that arrived.
@@ -265,6 +262,6 @@ impl Peer {
     }
 
     fn state(&self) -> MutexGuard<'_, ConnectionState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -17,8 +17,9 @@ use crate::{
         wire::read::Read,
     },
 };
+use parking_lot::Mutex;
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::{
@@ -76,7 +77,7 @@ impl NextEvents {
         &self,
         connection: &dyn GroupClient,
     ) -> Result<Position, ActorError> {
-        let recent = lock(&self.head).filter(|(_, seen_at)| seen_at.elapsed() < RECENT);
+        let recent = self.head.lock().filter(|(_, seen_at)| seen_at.elapsed() < RECENT);
         if let Some((position, _)) = recent {
             return Ok(position);
         }
@@ -84,7 +85,7 @@ impl NextEvents {
         let filter = Filter::Many { types: Vec::new(), buckets: Encoded(Arc::default()) };
         let batch = read_events(connection, Read::Events { after: None, filter }).await?;
         let position = batch.ok_or_else(wrong_answer)?.head;
-        *lock(&self.head) = Some((position, Instant::now()));
+        *self.head.lock() = Some((position, Instant::now()));
         Ok(position)
     }
 
@@ -103,7 +104,7 @@ impl NextEvents {
     }
 
     fn reader(&self) -> Arc<Reader> {
-        let mut current = lock(&self.reader);
+        let mut current = self.reader.lock();
         if let Some(reader) = current.upgrade() {
             return reader;
         }
@@ -127,7 +128,7 @@ impl NextEvents {
 impl Shared {
     /// Returns `None` if the task has ended.
     fn with<T>(&self, action: impl FnOnce(&mut Waiters) -> T) -> Option<T> {
-        lock(&self.waiters).as_mut().map(action)
+        self.waiters.lock().as_mut().map(action)
     }
 }
 
@@ -182,7 +183,7 @@ impl Reading {
         match read_events(&*self.connection, read).await {
             Ok(batch) => {
                 let head = batch.as_ref().map(|batch| batch.head);
-                *lock(&self.head) = head.map(|position| (position, Instant::now()));
+                *self.head.lock() = head.map(|position| (position, Instant::now()));
                 self.shared.with(|waiters| waiters.on_batch(batch));
                 head
             }
@@ -206,11 +207,6 @@ impl Reading {
 /// The waiters must not outwait a runtime that has shut down.
 impl Drop for Reading {
     fn drop(&mut self) {
-        lock(&self.shared.waiters).take();
+        self.shared.waiters.lock().take();
     }
-}
-
-/// No code of the application runs under these locks.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,10 +7,8 @@ use crate::actors::{
     state::events::{Batch, Filter},
     wire::read::{Read, ReadAnswer},
 };
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
 use tokio::{
     select,
     sync::mpsc,
@@ -54,7 +52,7 @@ impl Feed {
 
     pub(super) fn subscribe(&self, filter: Filter) -> mpsc::Receiver<Notice> {
         let (sender, notices) = mpsc::channel(NOTICES_MAX);
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
         let task = task.get_or_insert_with(|| {
             let (task, subscriptions) = mpsc::unbounded_channel();
             // Every watch depends on the client's runtime anyway, but that of another watcher may be idle.

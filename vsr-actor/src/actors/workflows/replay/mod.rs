@@ -51,12 +51,13 @@ use late_work::LateWork;
 use logging::Logging;
 use operations::Boxed;
 use outcomes::Arrival;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeSet,
     mem,
     panic::AssertUnwindSafe,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     task::Wake,
@@ -111,7 +112,7 @@ pub(super) struct Origin {
 
 impl Origin {
     fn journal(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+        self.journal.lock()
     }
 }
 

@@ -23,10 +23,11 @@ use crate::actors::{
     },
     workflows::{WorkflowError, state::StateType},
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     task::Waker,
     thread::{self, ThreadId},
 };
@@ -50,6 +51,9 @@ pub(in crate::actors::workflows) struct LoadedWorkflow {
     pub(super) operations: Mutex<Operations>,
 }
 
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl std::panic::RefUnwindSafe for LoadedWorkflow {}
+
 impl LoadedWorkflow {
     pub(in crate::actors::workflows) fn reader(&self) -> JournalReader {
         JournalReader {
@@ -63,7 +67,7 @@ impl LoadedWorkflow {
     }
 
     pub(in crate::actors::workflows) fn lock(&self) -> MutexGuard<'_, Operations> {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner)
+        self.operations.lock()
     }
 
     /// Locks the operations for the workflow's own code. A replay could not repeat a use from anywhere else.

@@ -20,10 +20,11 @@ use crate::{
     guard,
     util::caught,
 };
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     mem,
-    sync::{Arc, Mutex, OnceLock, atomic::Ordering::SeqCst},
+    sync::{Arc, OnceLock, atomic::Ordering::SeqCst},
 };
 
 const NO_START: &str = "the journal has no start";

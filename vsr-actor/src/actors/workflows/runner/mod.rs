@@ -36,7 +36,8 @@ use bytes::Bytes;
 use cache::{Cache, SharedReplay};
 use catching_up::{catch_up, follow};
 use lookahead::take_next_turn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 /// The memory for the futures of one runner. Each counts as `FUTURE_BYTES`, and a multiple of its journal.
 const CACHE_BYTES: usize = 64 << 20;
@@ -64,7 +65,7 @@ impl Replays {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     fn forget(&self, run: u64) {

@@ -19,10 +19,8 @@ use crate::{
     },
     util::mix,
 };
-use std::{
-    fmt, mem,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{fmt, mem, sync::Arc};
 use vsr_core::checksum;
 
 /// A saga without its type.
@@ -30,6 +28,9 @@ pub struct Scope {
     pub(super) workflow: Arc<LoadedWorkflow>,
     duties: Mutex<Duties>,
 }
+
+// Public types contain this, and programs may rely on this trait, which a lock of `parking_lot` lacks.
+impl std::panic::RefUnwindSafe for Scope {}
 
 #[derive(Default)]
 pub(super) struct Duties {
@@ -51,7 +52,7 @@ impl Scope {
     }
 
     pub(super) fn duties(&self) -> MutexGuard<'_, Duties> {
-        self.duties.lock().unwrap_or_else(PoisonError::into_inner)
+        self.duties.lock()
     }
 
     /// Rule 6. `cause` is `None` for a saga that completes.
