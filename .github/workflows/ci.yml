@@ -31,9 +31,9 @@ jobs:
         with:
           path: target
           # .ci/in-container names the version of Rust.
-          key: run-${{ hashFiles('.ci/in-container', 'Cargo.toml', '**/Cargo.lock', '.ci/python', '.ci/gateway') }}
+          key: run-${{ hashFiles('.ci/in-container', 'Cargo.toml', '**/Cargo.lock', '.ci/former', '.ci/python', '.ci/gateway') }}
       - run: .ci/in-container .ci/run --volume /tmp/micromamba:/usr/local/bin/micromamba
-      - name: Keep only the dependencies and tools for the cache
+      - name: Keep only what the next run can reuse
         run: .ci/in-container .ci/trim
 
   minimal-rust:
