@@ -1,4 +1,4 @@
-//! The examples of `docs/internals/parity.md`: request ids that the caller chooses, and the state of one replica.
+//! Request ids that the caller chooses, for `docs/recipes.md`, and the state of one replica, for `docs/internals/parity.md`.
 
 use std::{collections::BTreeMap, error::Error};
 use vsr_actor::prelude::*;

@@ -60,6 +60,7 @@ fn all_pages() -> Vec<PathBuf> {
     let others = [
         "README.md",
         "CHANGELOG.md",
+        "examples/README.md",
         "examples/auction/README.md",
         "examples/orders/README.md",
         "examples/tenants/README.md",
