@@ -22,9 +22,12 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
 };
-use vsr_actor::actors::{
-    prelude::*,
-    workflows::{Run, WorkflowStatus},
+use vsr_actor::{
+    Config,
+    actors::{
+        prelude::*,
+        workflows::{Run, WorkflowStatus},
+    },
 };
 use vsr_test_support::Metrics;
 
@@ -77,10 +80,13 @@ impl FaultyMock {
     }
 }
 
-async fn open_shop(mock: FaultyMock) -> (Cluster<Actors<Types, SAGAS_SINCE>>, ActorSystem) {
-    let cluster = Cluster::in_process(1, Actors::default).await.unwrap();
-    let replica = cluster.handle(cluster.primary().await.unwrap()).unwrap();
-    tokio::spawn(workflows(Provider::new(&mock.url())).run(replica));
+/// Starts a group that has stock, and runs no workflows yet.
+async fn open_shop() -> (Cluster<Actors<Types, SAGAS_SINCE>>, ActorSystem) {
+    let mut config = Config::default();
+    // Each wake-up takes real time. With rarer heartbeats, the paused clock would jump too far during a request to the mock.
+    config.idle_heartbeat_interval = Some(Duration::from_secs(1));
+    config.client.retry_max = MINUTE;
+    let cluster = Cluster::builder(1, Actors::default).config(config).start().await.unwrap();
 
     let shop = ActorSystem::new(cluster.client());
     for (product, cents) in [("pen", 250), ("desk", 40_000)] {
@@ -107,7 +113,10 @@ async fn charges_shipments_and_refunds_outlast_an_outage_of_an_hour() {
         let start = Instant::now();
         let is_down = move || (MINUTE..61 * MINUTE).contains(&start.elapsed());
         let mock = FaultyMock::start(move |_| is_down().then_some(fault)).await;
-        let (_cluster, shop) = open_shop(mock).await;
+        let (cluster, shop) = open_shop().await;
+        // Unlike `run`, this does not sample the metrics each second.
+        tokio::spawn(workflows(Provider::new(&mock.url())).run_in(&cluster));
+
         let order = |key| shop.workflow::<Order>(key);
         let status = async |key| order(key).status().await.unwrap().unwrap().status;
 
@@ -140,7 +149,10 @@ async fn charges_shipments_and_refunds_outlast_an_outage_of_an_hour() {
 async fn the_age_of_a_charge_grows_through_its_retries() {
     let metrics = Metrics::default();
     let _recorder = metrics::set_default_local_recorder(&metrics);
-    let (_cluster, shop) = open_shop(FaultyMock::start(|_| Some(Fault::After)).await).await;
+    let mock = FaultyMock::start(|_| Some(Fault::After)).await;
+    let (cluster, shop) = open_shop().await;
+    let replica = cluster.handle(cluster.primary().await.unwrap()).unwrap();
+    tokio::spawn(workflows(Provider::new(&mock.url())).run(replica));
     shop.workflow::<Order>("17").start(of("pen", 1)).await.unwrap();
 
     for minutes in 1..=20 {

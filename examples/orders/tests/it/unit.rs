@@ -140,7 +140,8 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
     use vsr_actor::{Config, actors::prelude::*};
 
     let mut config = Config::default();
-    // Each heartbeat of these two months takes real time.
+    // Each wake-up in these four days takes real time: a heartbeat, or a retry of the read with which the runner waits.
+    config.client.retry_max = Duration::from_secs(2000);
     config.heartbeat_interval = Duration::from_secs(2);
     config.heartbeat_timeout = Duration::from_secs(10);
     config.idle_heartbeat_interval = Some(Duration::from_secs(2000));
