@@ -5,6 +5,7 @@
 mod bank;
 mod calls;
 mod earlier;
+mod released_0_1_6;
 mod stored;
 mod supervised;
 mod syntax;
@@ -19,4 +20,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 const MINUTE: Duration = Duration::from_secs(60);
 
 type Earlier = Actors<(earlier::Account, earlier::Ledger, Run<earlier::Payout>)>;
-type Bank = Actors<(bank::Account, bank::Book, Run<bank::Payout>, Wallet, Worker), 1>;
+type Bank = Actors<
+    (bank::Account, bank::Book, Run<bank::Payout>, Wallet, Worker, released_0_1_6::Types),
+    1,
+>;
