@@ -11,21 +11,26 @@ use axum::{
     http::{HeaderMap, StatusCode},
     routing::post,
 };
-use orders::domain::{ChangeAddress, DAY, Order};
+use orders::domain::{ChangeAddress, DAY, Order, Subscription};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     fs,
     sync::{Arc, Mutex},
+    thread,
 };
-use vsr_test_support::{Process, command};
+use tokio::time::timeout;
+use vsr_test_support::{PATIENCE, Process, command};
 
 /// Its workflows have format 1.
 const FIRST: &str = "7e24123";
 /// Its workflows have a state and updates, but are no sagas.
 const SECOND: &str = "a2346846";
-pub(crate) const LATEST: &str = "42f9a8ff";
-pub(crate) const RELEASES: [&str; 3] = [FIRST, SECOND, LATEST];
+/// Its workflows are sagas.
+const THIRD: &str = "42f9a8ff";
+/// Its sagas reserve their stock with a transaction.
+pub(crate) const LATEST: &str = "bce76742";
+pub(crate) const RELEASES: [&str; 4] = [FIRST, SECOND, THIRD, LATEST];
 
 fn has_sagas(release: &str) -> bool {
     ![FIRST, SECOND].contains(&release)
@@ -121,6 +126,13 @@ impl RecordedShop {
             .await_output(&format!("workflows list {workflow}"), &format!("\n{key} {status} "));
     }
 
+    /// This takes seconds, and polling with a command would start hundreds of processes.
+    fn await_second_month(&self) {
+        let subscription = self.shop.connect().workflow::<Subscription>("sleeping");
+        let result = async { timeout(PATIENCE, subscription.result()).await };
+        assert_eq!(self.shop.runtime.block_on(result), Ok(Ok(Ok(2))));
+    }
+
     /// Brings all workflows to their ends, and returns the requests that the provider has received.
     fn finish(mut self, release: &str, next_release: &str) -> String {
         if has_sagas(release) {
@@ -134,6 +146,7 @@ impl RecordedShop {
         self.shop.ok(r#"actors send order waiting {"Signal":true}"#);
         self.shop.ok(r#"actors send order parent/0 {"Signal":true}"#);
         self.shop.ok(r#"actors send order rejected {"Signal":false}"#);
+        self.await_second_month();
         for (workflow, key, status) in [
             ("order", "waiting", "completed"),
             ("order", "rejected", "failed"),
@@ -206,12 +219,22 @@ fn released_requests(release: &str) -> String {
     fs::read_to_string(fixture(release, "requests.txt")).unwrap()
 }
 
+/// Runs the releases concurrently, because each has a subscription that sleeps for several more seconds of real time.
+fn assert_all_finish(releases: &[&str], open: fn(release: &str, binary: &str) -> RecordedShop) {
+    thread::scope(|scope| {
+        for &release in releases {
+            let finish = move || {
+                let requests = open(release, CURRENT).finish(release, NEXT);
+                assert_eq!(requests, released_requests(release));
+            };
+            thread::Builder::new().name(release.into()).spawn_scoped(scope, finish).unwrap();
+        }
+    });
+}
+
 #[test]
 fn the_workflows_in_the_directories_finish_with_their_keys() {
-    for release in RELEASES {
-        let requests = RecordedShop::from_directories(release, CURRENT).finish(release, NEXT);
-        assert_eq!(requests, released_requests(release), "{release}");
-    }
+    assert_all_finish(&RELEASES, RecordedShop::from_directories);
 }
 
 #[test]
@@ -237,9 +260,9 @@ fn the_workflows_in_the_backup_of_format_2_keep_their_updates_and_finish_with_th
 }
 
 #[test]
-fn the_sagas_in_the_latest_backup_finish_with_their_keys() {
-    let group = RecordedShop::from_backup(LATEST, CURRENT);
-    assert_eq!(group.finish(LATEST, NEXT), released_requests(LATEST));
+fn the_sagas_in_the_backups_finish_with_their_keys() {
+    let releases = Vec::from_iter(RELEASES.into_iter().filter(|release| has_sagas(release)));
+    assert_all_finish(&releases, RecordedShop::from_backup);
 }
 
 #[test]
