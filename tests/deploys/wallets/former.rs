@@ -1,4 +1,4 @@
-//! The server of the wallets before they had transactions. Only `.ci/former` builds it, with the library of 0.1.5.
+//! The server of the wallets before they had transactions. Only `.ci/former` builds it, with the library of 0.1.5 or later.
 //!
 //! The variable `WALLETS_VERSION` selects its version, so that today's server is a deploy with or without a new one.
 

@@ -1,13 +1,15 @@
-//! Transactions in three processes: through `kill -9`, and beside replicas of 0.1.5.
+//! Transactions in three processes: through `kill -9`, and beside replicas of an earlier release.
 //!
 //! ```sh
-//! .ci/former 0.1.5
-//! FORMER_WALLETS=$PWD/target/former/42f9a8ff/former-wallets cargo test -p vsr-deploy-tests -- --ignored transactions::
+//! .ci/former 0.1.6
+//! FORMER_WALLETS=$PWD/target/former/bce76742/former-wallets cargo test -p vsr-deploy-tests -- --ignored transactions::
 //! ```
 
 #[path = "../../wallets/actors/mod.rs"]
 mod actors;
 mod kills;
+mod load;
+mod rolling;
 mod servers;
 mod upgrade;
 

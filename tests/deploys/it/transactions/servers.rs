@@ -8,10 +8,18 @@ use vsr_test_support::{PATIENCE, Process, ProcessGroup, until};
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_deploy-wallets");
 
+fn former() -> String {
+    env::var("FORMER_WALLETS").expect(
+        "FORMER_WALLETS is the absolute path of the `former-wallets` that `.ci/former` builds",
+    )
+}
+
 #[derive(Clone, Copy)]
 pub(super) enum Binary {
-    /// Has the library of 0.1.5, and no transactions.
+    /// Has the library of an earlier release, and no transactions.
     Former { version: u32 },
+    /// That release's own server, with transactions and version 1. It exists from 0.1.6 on.
+    Released,
     /// Has today's library, and version 1.
     Current,
     /// The same with `--hold-version`.
@@ -52,11 +60,9 @@ impl WalletServers {
             Binary::Current => self.group.spawn(CURRENT, &line),
             Binary::Holding => self.group.spawn(CURRENT, &format!("{line} --hold-version")),
             Binary::Former { version } => {
-                let path = env::var("FORMER_WALLETS").expect(
-                    "FORMER_WALLETS is the absolute path of what `.ci/former 0.1.5` builds",
-                );
-                self.group.spawn(&path, &format!("WALLETS_VERSION={version} {line}"))
+                self.group.spawn(&former(), &format!("WALLETS_VERSION={version} {line}"))
             }
+            Binary::Released => self.group.spawn(&format!("{}-released", former()), &line),
         }
     }
 

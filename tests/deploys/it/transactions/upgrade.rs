@@ -1,4 +1,4 @@
-//! Groups in which some replicas have the library of 0.1.5, which knows no transactions.
+//! Groups in which some replicas have the library of an earlier release, and code without transactions.
 
 use super::{
     WAIT,
@@ -20,7 +20,7 @@ const LOWER_VERSION: Binary = Binary::Former { version: 0 };
 const SAME_VERSION: Binary = Binary::Former { version: 1 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a build of 0.1.5: see .ci/run"]
+#[ignore = "needs a build of 0.1.5 or later: see .ci/run"]
 async fn a_transaction_waits_for_its_version_and_allows_a_rollback_until_then() {
     let mut servers = WalletServers::new(LOWER_VERSION, "");
     let system = servers.connect().await;
@@ -67,7 +67,7 @@ async fn assert_payment_is_not_in_force(system: &ActorSystem) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a build of 0.1.5: see .ci/run"]
+#[ignore = "needs a build of 0.1.5 or later: see .ci/run"]
 async fn former_replicas_apply_transactions_and_take_over_with_the_same_state() {
     // A primary with a higher version would hand over its role, and one with a short timeout could lose it.
     let mut servers = WalletServers::new(SAME_VERSION, "--heartbeat-timeout 5s --hold-deliveries");
@@ -143,13 +143,13 @@ async fn overviews(system: &ActorSystem) -> Vec<ActorOverview> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a build of 0.1.5: see .ci/run"]
+#[ignore = "needs a build of 0.1.5 or later: see .ci/run"]
 async fn a_message_that_becomes_a_transaction_keeps_its_timers_and_idempotency_keys() {
     assert_deploy_keeps_timers_and_keys(SAME_VERSION, Binary::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a build of 0.1.5: see .ci/run"]
+#[ignore = "needs a build of 0.1.5 or later: see .ci/run"]
 async fn a_transaction_that_becomes_a_message_keeps_its_timers_and_idempotency_keys() {
     assert_deploy_keeps_timers_and_keys(Binary::Current, SAME_VERSION).await;
 }
