@@ -1,41 +1,31 @@
 //! The file that a backup is written to until it is complete and verified.
+//!
+//! `tempfile` would make the path absolute. A user such as `backup` could then no longer write into a working directory
+//! whose parents it may not enter, as below the home of the user who has run `sudo`.
 
 use super::BackupError;
 use std::{
-    fs, io,
+    fs,
+    hash::{BuildHasher as _, RandomState},
+    io,
     path::{Path, PathBuf},
 };
-use tempfile::TempPath;
-
-const SUFFIX: &str = ".part";
 
 /// A temporary file beside the backup. It is removed when this is dropped.
-pub(super) struct Part(TempPath);
+pub(super) struct Part(PathBuf);
 
 impl Part {
     /// Creates the file under a random name, so that it replaces neither a foreign file nor that of a
     /// concurrent backup.
     pub(super) fn create(to: &Path) -> io::Result<(Self, fs::File)> {
         let mut path = to.as_os_str().to_owned();
-        path.push(SUFFIX);
-        let path = PathBuf::from(path);
-        let mut prefix = path.file_stem().unwrap_or_default().to_owned();
-        prefix.push(".");
-
+        path.push(format!(".{:08x}.part", RandomState::new().hash_one(to) as u32));
         let mut options = fs::File::options();
-        options.write(true).create_new(true);
         // A backup holds all data, so only its owner may read it.
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-
-        // Unlike `tempfile_in`, this does not add the random name to an error.
-        let created = tempfile::Builder::new()
-            .prefix(&prefix)
-            .rand_bytes(8)
-            .suffix(SUFFIX)
-            .make_in(directory_of(&path), |path| options.open(path))?;
-        let (file, path) = created.into_parts();
-        Ok((Self(path), file))
+        let file = options.write(true).create_new(true).open(&path)?;
+        Ok((Self(path.into()), file))
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -45,15 +35,15 @@ impl Part {
     /// Gives the file its final name durably, unless another file has taken that name meanwhile.
     pub(super) fn publish(self, to: &Path) -> Result<(), BackupError> {
         let failed = |source| BackupError::File { path: to.into(), source };
-        match self.0.persist_noclobber(to) {
+        match fs::hard_link(&self.0, to) {
             Ok(()) => {}
             Err(_) if to.symlink_metadata().is_ok() => {
                 return Err(BackupError::Exists { path: to.into() });
             }
-            // Some file systems have neither hard links nor a rename that never replaces a file.
-            Err(refusal) => refusal.path.persist(to).map_err(|failure| failed(failure.error))?,
+            // Some file systems have no hard links.
+            Err(_) => fs::rename(&self.0, to).map_err(failed)?,
         }
-
+        drop(self);
         sync_parent(to).map_err(|error| {
             let _ = fs::remove_file(to);
             failed(error)
@@ -61,13 +51,17 @@ impl Part {
     }
 }
 
-fn directory_of(file: &Path) -> PathBuf {
-    Path::new(".").join(file.parent().unwrap_or(file))
+impl Drop for Part {
+    fn drop(&mut self) {
+        // It is gone already after a rename, and any other failure leaves only a temporary file.
+        let _ = fs::remove_file(&self.0);
+    }
 }
 
 fn sync_parent(file: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
-    match fs::File::open(directory_of(file)).and_then(|directory| directory.sync_all()) {
+    let parent = Path::new(".").join(file.parent().unwrap_or(file));
+    match fs::File::open(parent).and_then(|directory| directory.sync_all()) {
         // Windows, write-only directories and some network file systems offer no fsync of a directory.
         Err(error) if [InvalidInput, PermissionDenied, Unsupported].contains(&error.kind()) => {
             Ok(())
@@ -111,6 +105,15 @@ mod tests {
         assert!(matches!(part.publish(&backup), Err(BackupError::Exists { .. })));
         assert_eq!(names_in(directory.path()), ["monday"]);
         assert_eq!(fs::read(&backup).expect("it exists"), b"foreign");
+    }
+
+    #[test]
+    fn a_relative_path_stays_relative() {
+        let directory = tempfile::tempdir_in(".").expect("it is writable");
+        let name = Path::new(directory.path().file_name().expect("it has one"));
+
+        let (part, _file) = Part::create(&name.join("monday")).expect("it is writable");
+        assert!(part.path().is_relative(), "{:?}", part.path());
     }
 
     #[test]
