@@ -1,4 +1,7 @@
 //! The measurement commands. They print figures and assert no timings, which depend on the machine.
+//!
+//! They are commands of a published binary, and the manuals of its releases name them, so they must keep working. Add a new
+//! measurement to `tests/benches` instead.
 
 mod failover;
 mod idle;
