@@ -1,7 +1,7 @@
 //! What the nonce of a `GetState` or a `NewState` means.
 //!
 //! Programs match on all variants of [`Body`](crate::Body), and earlier releases must be able to decode every
-//! message. So later messages travel as one of these two, with a reserved nonce. Only this file knows the numbers.
+//! message. So later messages travel as one of these two, with a reserved nonce.
 
 use crate::{id::Nonce, message::NewState};
 

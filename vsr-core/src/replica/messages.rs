@@ -167,7 +167,8 @@ impl Replica {
         held: Option<&Held>,
     ) -> Result<(), Ignored> {
         match kind {
-            // A request for a description gets here only if the host has none. The answer tells the sender that.
+            // A request for a description gets here only if the host does not know such requests. The sender
+            // learns that from the ordinary answer.
             GetStateKind::Transfer(_) | GetStateKind::Description => {
                 self.on_get_state(sender, view, after, hash, kind.nonce(), held)
             }

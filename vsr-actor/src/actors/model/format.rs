@@ -1,7 +1,7 @@
 //! What differs between the formats of a group's actors.
 //!
 //! A format only rises. It rises with a new group or a new version, because no earlier binary may return then. Until
-//! that, the group writes nothing that the release of its format could not read. `state/snapshot.rs` has the bytes, and
+//! then, the group writes nothing that the release of its format could not read. `state/snapshot.rs` has the bytes, and
 //! `workflow_data/format.rs` the formats of a single workflow.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,7 +13,7 @@ pub(in crate::actors) enum ActorFormat {
     Two = 2,
     Three = 3,
     Four = 4,
-    /// Release 0.1.3. Errors and the manual call it format 2, after the first format that has logged results.
+    /// Release 0.1.3.
     Five = 5,
     /// Release 0.1.4.
     Six = 6,
@@ -50,7 +50,7 @@ impl ActorFormat {
     }
 
     /// Whether only the primary runs handlers, and the log carries their results. Indexes, checkpoints, workflows and
-    /// transactions need that.
+    /// transactions need that, and their errors call it "format 2".
     pub(in crate::actors) fn logs_results(self) -> bool {
         self >= Self::Two
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::{SmolStr, format_smolstr};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// It stays empty until the group [has sagas](crate::actors::model::ActorFormat::has_sagas).
+/// The types of sagas, and their hold. It stays empty until the group [has sagas](crate::actors::model::ActorFormat::has_sagas).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct SagaTable {
     /// The types of workflows that have had a saga, and a [note](Self::note_of_data_end) for each restore.
