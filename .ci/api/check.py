@@ -23,7 +23,8 @@ EXEMPT = ("vsr_core::Mutation has exactly", "vsr_test::disk::StorageMutation has
 def facts_of(workspace: Path) -> set[Fact]:
     def cargo(*arguments: str) -> str:
         environment = os.environ | {"RUSTDOC": str(HERE / "rustdoc"), "RUSTDOCFLAGS": " ".join(RUSTDOC_FLAGS)}
-        environment["API_CRATES"] = " ".join(PACKAGES).replace("-", "_")
+        # The macros are documented only for their warnings.
+        environment["API_CRATES"] = " ".join([*PACKAGES, "vsr-macros"]).replace("-", "_")
         command = ["cargo", *arguments, "--no-deps", "--locked", "--all-features", "--quiet"]
         return subprocess.check_output(command, cwd=workspace, env=environment, text=True)
 
