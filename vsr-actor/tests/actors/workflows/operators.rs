@@ -100,6 +100,26 @@ async fn the_timeline_marks_a_step_as_dropped_if_the_workflow_ends_before_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_timeline_marks_a_sleep_that_is_given_up_as_dropped_but_not_a_wait_for_a_condition() {
+    let store = super::cart::Store::start(async |_, cx| {
+        tokio::select! {
+            biased;
+            _ = cx.sleep(DAY) => {}
+            _ = cx.wait_until(DAY, |_| false) => {}
+            _ = cx.sleep(SECOND) => {}
+        }
+        cx.sleep(DAY).await.and(Ok(Vec::new()))
+    })
+    .await;
+    sleep(10 * SECOND).await;
+
+    let timeline = store.system.workflow_timeline("cart", "key").await.unwrap().unwrap();
+    let [long_sleep, condition, ..] = &timeline.entries[..] else { panic!("{timeline:?}") };
+    assert!(long_sleep.ended_at.is_some() && long_sleep.is_dropped, "{long_sleep:?}");
+    assert!(condition.ended_at.is_some() && !condition.is_dropped, "{condition:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_step_after_a_sleep_has_the_trace_of_the_start() {
     const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
