@@ -121,6 +121,9 @@ pub use vsr_replica::remove_large_file;
 #[doc(inline)]
 pub use vsr_replica::{CertificateFiles, PeerProof, PeerSecurity, Secured, SecurityError};
 
+#[cfg(feature = "archive")]
+#[doc(hidden)]
+pub use vsr_replica::archive;
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub use vsr_replica::pki;

@@ -47,6 +47,7 @@ pub(super) const REPLICA: Layered = Layered {
 };
 
 const REPLICA_LAYERS: &[&str] = &[
+    "archive",
     "internal",
     "linearizability",
     "cow_map",

@@ -18,7 +18,9 @@ pub use crate::client::{
     internals::ClientInternals,
     runners::{announce_runner, primary_stopped},
 };
-pub use crate::replica::{backup::stream_backup, companion::HasEffects, handle::HandleInternals};
+pub use crate::replica::{
+    backup::stream_backup, companion::HasEffects, handle::HandleInternals, tail::Tail,
+};
 
 use crate::Commit;
 use vsr_core::{OpNumber, ViewNumber};
@@ -27,6 +29,14 @@ use vsr_core::{OpNumber, ViewNumber};
 #[must_use]
 pub fn test_commit(op: OpNumber, timestamp: u64, seed: u64, version: u32) -> Commit {
     Commit { op, view: ViewNumber(0), timestamp, request: None, seed, version }
+}
+
+pub mod bugs {
+    //! Deliberate bugs, which the simulator must find.
+
+    pub use crate::util::bugs::Bug;
+    #[cfg(feature = "inject")]
+    pub use crate::util::bugs::{plant, with_bug};
 }
 
 pub mod codec {

@@ -77,11 +77,14 @@
 //! | `prometheus-text` | `observe::prometheus`, which renders the metrics as text for your own HTTP server. |
 //! | `prometheus` | The same, and an HTTP endpoint that serves them. |
 //!
-//! The feature `disk` is for `vsr-actor`. A [`FileLog`] does not need it.
+//! The features `archive`, `disk` and `inject` are for the crates above this one. A [`FileLog`] needs none of them.
 #![deny(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The modules are layers. docs/internals/architecture.md has their order, and tests/docs/imports checks it.
+#[cfg(feature = "archive")]
+#[doc(hidden)]
+pub mod archive;
 mod callbacks;
 mod client;
 mod codec;

@@ -1,7 +1,12 @@
 //! Reports events to the host. Step events, which occur for every message or operation, can be switched off.
 
 use super::Replica;
-use crate::{effect::Effect, event::Event};
+use crate::{
+    effect::Effect,
+    entry::Entry,
+    event::Event,
+    id::{Hash, OpNumber},
+};
 
 impl Replica {
     /// Sets whether the replica reports step events, which occur for every message, turn or operation. The
@@ -20,6 +25,22 @@ impl Replica {
     /// [`Input::Persisted`](crate::Input::Persisted).
     pub fn set_writes_at_once(&mut self, writes_at_once: bool) {
         self.writes_at_once = writes_at_once;
+    }
+
+    /// Returns the op-number before the first entry of the log, and the hash at that point.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_start(&self) -> (OpNumber, Hash) {
+        let base = self.log.base();
+        (base, self.log.hash_at(base).expect("the log knows where it begins"))
+    }
+
+    /// Returns the entries after `op` that the log still has, and whether each is committed. Unlike those of
+    /// [`Effect::Commit`], they include registrations and reconfigurations, so they form a chain.
+    #[doc(hidden)]
+    pub fn log_after(&self, op: OpNumber) -> impl Iterator<Item = (&Entry, bool)> {
+        let entries = self.log.entries_after(op.max(self.log.base()));
+        entries.map(|entry| (entry, entry.last() <= self.commit))
     }
 
     /// Reports an event unconditionally.

@@ -9,6 +9,7 @@ use super::{
     machine::Machine,
     outbox::Outbox,
     small_frames::SmallFrames,
+    tail::Tail,
     task::Mailbox,
     user_code::UserCode,
 };
@@ -65,6 +66,7 @@ pub struct ReplicaBuilder<M: StateMachine> {
     storage: Option<Box<dyn LogStorage>>,
     pub(crate) hooks: Option<&'static Hooks<M>>,
     companion: Option<Companion<M>>,
+    pub(crate) tail: Option<Arc<Tail>>,
     listeners: Listeners,
     pub(crate) place: Option<Place>,
 }
@@ -106,6 +108,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             storage: None,
             hooks: None,
             companion: None,
+            tail: None,
             listeners: Listeners::default(),
             place: None,
         }
@@ -260,7 +263,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     pub async fn start(self) -> Result<Handle<M>, ReplicaError> {
         let Self { mut id, mut members, machine, mut config, transport, replies, storage, .. } =
             self;
-        let Self { hooks, companion, listeners, place, joins, .. } = self;
+        let Self { hooks, companion, tail, listeners, place, joins, .. } = self;
         let frame_bytes_max = transport.as_ref().and_then(Transport::frame_bytes_max);
         config.fit_to(frame_bytes_max, M::RESULT_HOOKS.is_some());
         config.validate()?;
@@ -328,6 +331,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
                 local_client.lacks_send_reply.clone(),
             ),
             storage,
+            tail: tail.clone(),
             mailbox: Mailbox {
                 control: control_receiver,
                 peers: peers_receiver,
@@ -358,6 +362,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             pause,
             clock: place.clock,
             holds_deliveries,
+            tail,
             task,
             stop_companion: stop_companion.clone(),
         });

@@ -31,10 +31,14 @@ pub(crate) enum Control {
     FreezeForBackup(oneshot::Sender<Option<FrozenBackup>>),
     /// Return a durable checkpoint that includes this operation, or request one.
     CheckpointForBackup(OpNumber, oneshot::Sender<BackupCheckpoint>),
+    /// The same for a state of any kind. Unlike a frozen state, a snapshot has the sessions, without which the log
+    /// behind it cannot be replayed.
+    #[cfg(feature = "archive")]
+    SnapshotForArchive(OpNumber, oneshot::Sender<BackupCheckpoint>),
 }
 
 pub(crate) enum BackupCheckpoint {
-    /// The state is not on disk.
+    /// The state is not on disk, or the replica is in no group.
     None,
     NotYet,
     Failed(StorageError),

@@ -8,6 +8,7 @@ use crate::{
         local_client::LocalClient,
         members::MembersCell,
         status::StatusCell,
+        tail::Tail,
     },
     util::clock::Clock,
 };
@@ -73,6 +74,7 @@ pub(crate) struct Inner<M: StateMachine> {
     pub(crate) pause: Arc<Pause>,
     pub(crate) clock: Clock,
     pub(crate) holds_deliveries: bool,
+    pub(crate) tail: Option<Arc<Tail>>,
     pub(crate) task: AbortHandle,
     pub(crate) stop_companion: Option<CancellationToken>,
 }
@@ -103,6 +105,9 @@ pub trait HandleInternals {
 
     /// Returns the setting [`hold_deliveries`](crate::Config::hold_deliveries).
     fn holds_deliveries(&self) -> bool;
+
+    /// Returns the entries that the replica keeps for its archive, if it has one.
+    fn tail(&self) -> Option<&Arc<Tail>>;
 }
 
 impl<M: StateMachine> HandleInternals for Handle<M> {
@@ -117,6 +122,10 @@ impl<M: StateMachine> HandleInternals for Handle<M> {
     fn holds_deliveries(&self) -> bool {
         self.inner.holds_deliveries
     }
+
+    fn tail(&self) -> Option<&Arc<Tail>> {
+        self.inner.tail.as_ref()
+    }
 }
 
 impl<M: StateMachine> Handle<M> {
@@ -125,7 +134,7 @@ impl<M: StateMachine> Handle<M> {
         Self { inner: Arc::new(inner), ownership }
     }
 
-    pub(super) fn without_ownership(&self) -> Self {
+    pub(crate) fn without_ownership(&self) -> Self {
         Self { inner: self.inner.clone(), ownership: None }
     }
 

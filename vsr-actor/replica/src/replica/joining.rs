@@ -12,6 +12,7 @@ use super::{
         program_id,
         unordered::{ReplyOrder, UnorderedReplies},
     },
+    tail::Tail,
     task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
     types::exchange::Exchange,
     user_code::UserCode,
@@ -62,6 +63,7 @@ pub(crate) struct JoiningReplica {
     pub(crate) user: UserCode,
     pub(crate) outbox: Outbox,
     pub(crate) storage: Box<dyn LogStorage>,
+    pub(crate) tail: Option<Arc<Tail>>,
     pub(crate) mailbox: Mailbox,
     pub(crate) endpoints: Endpoints,
     pub(crate) index: usize,
@@ -396,7 +398,7 @@ impl JoiningReplica {
             guard,
             crash_reports,
         } = opened;
-        let Self { config, formed_with, user, outbox, storage, mailbox, .. } = self;
+        let Self { config, formed_with, user, outbox, storage, tail, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
 
@@ -421,6 +423,7 @@ impl JoiningReplica {
             exchange,
             replay,
             writes,
+            tail,
             mailbox,
             endpoint,
             telemetry,
@@ -541,6 +544,8 @@ impl JoiningReplica {
             // There is no state to back up yet.
             Control::FreezeForBackup(result) => drop(result.send(None)),
             Control::CheckpointForBackup(_, result) => drop(result.send(BackupCheckpoint::None)),
+            #[cfg(feature = "archive")]
+            Control::SnapshotForArchive(_, result) => drop(result.send(BackupCheckpoint::None)),
             // Dropping the command reports to the caller that this replica is not the primary.
             Control::Members(command) => drop(command),
             Control::Dump(result) => {

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     ReplicaError, StorageError,
+    codec::Description,
     error::called,
     replica::control::{BackupCheckpoint, FrozenBackup},
     storage::BackupReader,
@@ -83,14 +84,25 @@ impl ReplicaTask {
         let is_on_disk =
             self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk())
                 && self.core.logs_results();
-        let Some(membership) = self.core.membership().filter(|_| is_on_disk) else {
+        if !is_on_disk {
             return BackupCheckpoint::None;
-        };
+        }
+
+        self.snapshot_through(op, &Description::default())
+    }
+
+    /// Returns a durable snapshot that includes `op` as a backup with these `types`, or requests one.
+    pub(super) fn snapshot_through(
+        &mut self,
+        op: OpNumber,
+        types: &Description,
+    ) -> BackupCheckpoint {
+        let Some(membership) = self.core.membership() else { return BackupCheckpoint::None };
 
         if let Some(snapshot) = self.core.durable_snapshot().filter(|snapshot| snapshot.op() >= op)
         {
             let record = self.record_for_backup(membership, snapshot.op());
-            return BackupCheckpoint::Ready(BackupReader::new(&record, snapshot.whole()));
+            return BackupCheckpoint::Ready(BackupReader::new(&record, snapshot.whole(), types));
         }
 
         self.core.request_snapshot();

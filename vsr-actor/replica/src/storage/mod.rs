@@ -5,6 +5,8 @@ mod memory;
 mod stage;
 pub(crate) mod types_file;
 
+#[cfg(feature = "archive")]
+pub(crate) use file_log::{BackupCheck, Directory, Files, owner_only};
 pub use file_log::{BackupReader, Durability, FileLog, Inspection, remove_large_file};
 pub(crate) use file_log::{Pinned, failed_at, read_whole, write_alone};
 pub use memory::MemoryStorage;

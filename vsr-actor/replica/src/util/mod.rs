@@ -2,6 +2,7 @@
 
 pub(crate) mod background_drop;
 pub(crate) mod backoff;
+pub(crate) mod bugs;
 pub(crate) mod changes;
 pub(crate) mod clock;
 pub(crate) mod handshakes;

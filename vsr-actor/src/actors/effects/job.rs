@@ -13,7 +13,10 @@ use crate::{
     actors::{
         client::connection::{GroupClient, RETRY_DELAY, is_temporary},
         handler::{failed::guarded, sites, types::Find},
-        model::{Failure, GaveUp, Position, command::Command, limits::nanoseconds, value::decode},
+        model::{
+            Failure, GaveUp, Position, bugs::Bug, command::Command, limits::nanoseconds,
+            value::decode,
+        },
         spans::{self, attempt::Subject},
         state::{effects::PendingEffect, resident::shortened},
         wire::operation::CheckedCommand,
@@ -42,6 +45,11 @@ const NO_RETRY: &str =
 
 const CUT_OFF: &str =
     "its only attempt was cut off, so it may or may not have reached its receiver";
+
+const UNARCHIVED: &str = "it has not begun, because it waits for the archive";
+
+/// How long an announcement stands while the archive lacks it.
+const ANNOUNCED_TIME_MAX: Duration = Duration::from_secs(15);
 
 pub(super) struct Worker {
     pub(super) job: Arc<Job>,
@@ -216,7 +224,7 @@ impl Worker {
         Some((setback, error))
     }
 
-    async fn attempt_and_finish(&self, abort: oneshot::Receiver<()>) -> Result<(), Problem> {
+    async fn attempt_and_finish(&self, mut abort: oneshot::Receiver<()>) -> Result<(), Problem> {
         let function = self.function()?;
         if self.job.config.at_most_once && self.version.is_none() {
             return Err(Problem::Unable(Failure::needs_format_2("at_most_once").to_string()));
@@ -224,7 +232,7 @@ impl Worker {
 
         let attempted = if self.job.has_used_only_attempt() {
             Err(Problem::Failed(CUT_OFF.into(), None))
-        } else if self.job.work != Work::Attempt && !self.announce().await? {
+        } else if self.job.work != Work::Attempt && !self.announce(&mut abort).await? {
             // The next reading shows what has become of the effect.
             return Ok(());
         } else {
@@ -291,7 +299,7 @@ impl Worker {
     }
 
     /// Returns whether the attempt may begin.
-    async fn announce(&self) -> Result<bool, Problem> {
+    async fn announce(&self, abort: &mut oneshot::Receiver<()>) -> Result<bool, Problem> {
         let id = self.job.effect.id;
         let unreported = self.job.effect.progress.unreported + 1;
         let announce = match self.claim {
@@ -301,7 +309,34 @@ impl Worker {
         let outdated = commit(&*self.shared.connection, announce, Message::default())
             .await
             .map_err(Problem::Unable)?;
-        Ok(outdated == 0)
+        if outdated != 0 {
+            return Ok(false);
+        }
+
+        self.await_archive(abort).await?;
+        Ok(true)
+    }
+
+    /// Waits until a restore would know of the announcement (rule A8). A job that gives up takes it back with its
+    /// report, because after a crash it would count as an attempt.
+    async fn await_archive(&self, abort: &mut oneshot::Receiver<()>) -> Result<(), Problem> {
+        let is_wanted = |_: &_| !Bug::SkipWaitAfterAnnouncement.is_planted();
+        let Some(archive) = self.shared.archive.as_ref().filter(is_wanted) else { return Ok(()) };
+
+        let stopping = async {
+            match self._delays_stop.clone() {
+                Some(mut is_stopping) => _ = is_stopping.wait_for(|is_stopping| *is_stopping).await,
+                None => std::future::pending().await,
+            }
+        };
+        select! {
+            biased;
+            _ = abort => {}
+            () = archive.archived(self.shared.connection.seen().0) => return Ok(()),
+            () = stopping => {}
+            () = sleep(ANNOUNCED_TIME_MAX) => {}
+        }
+        Err(Problem::Unable(UNARCHIVED.into()))
     }
 
     async fn withdraw(&self) -> Result<(), Problem> {

@@ -5,6 +5,7 @@ mod completions;
 mod config;
 mod early_result;
 pub(super) mod function;
+mod gate;
 mod job;
 mod lane;
 mod runner;
@@ -36,7 +37,7 @@ use std::{
 };
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use vsr_replica::internal::{HasEffects, primary_stopped};
+use vsr_replica::internal::{HandleInternals as _, HasEffects, primary_stopped};
 
 /// The error of an attempt at an effect. Any error converts into it with `?`, and a [`Retry`] decides when the
 /// next attempt follows.
@@ -321,7 +322,8 @@ impl Effects {
         let names = self.names().chain([EARLY_RESULT]).collect();
         let shutdown_timeout = self.shutdown_timeout;
         let declaring = self.clone().declare_late(&replica);
-        let mut runner = Runner::new(self, replica.client());
+        let archive = replica.tail().filter(|tail| tail.holds_effects()).cloned();
+        let mut runner = Runner::new(self, replica.client(), archive);
 
         let is_stopping = runner.jobs.is_stopping.clone();
         let stopped = async {
@@ -354,7 +356,7 @@ impl Effects {
         let client = cluster.client();
         async move {
             loop {
-                let mut runner = Runner::new(self.clone(), client.clone());
+                let mut runner = Runner::new(self.clone(), client.clone(), None);
                 tokio::select! {
                     biased;
                     () = primary_stopped(&client) => {}

@@ -5,7 +5,7 @@ use super::{
     clock::ReplicatedClock,
     completions::{Completions, commit_batch},
     job::{Ending, Message, Reached, Worker, commit},
-    scheduler::{Pending, Scheduler},
+    scheduler::{Pending, Plan, Scheduler},
     shared::Shared,
 };
 use crate::{
@@ -36,7 +36,7 @@ use tokio::{
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
 };
-use vsr_replica::internal::announce_runner;
+use vsr_replica::internal::{Tail, announce_runner};
 
 /// A replica wakes the runners that have read from it. If it is cut off, a commit at another one does, but not
 /// more often than this.
@@ -107,7 +107,11 @@ pub(super) struct Jobs {
 }
 
 impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
-    pub(super) fn new(effects: Effects, client: Client<Actors<T, VERSION>>) -> Self {
+    pub(super) fn new(
+        effects: Effects,
+        client: Client<Actors<T, VERSION>>,
+        archive: Option<Arc<Tail>>,
+    ) -> Self {
         announce_runner(&client);
 
         let shared = Arc::new(Shared {
@@ -117,6 +121,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             are_turns_held: false.into(),
             has_sagas: false.into(),
             restored_op: 0.into(),
+            archive,
             counters: AttemptCounters::register(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
@@ -186,6 +191,9 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 
             match answer {
                 Ok((reading, news)) => {
+                    if jobs.shared.archive.is_some() {
+                        jobs.scheduler.gate.read = client.token().op().0;
+                    }
                     jobs.end_jobs(ended_before_read);
                     jobs.start(&reading, VERSION);
                     // While it is kept, the replica must copy the parts of the table that it changes.
@@ -224,7 +232,7 @@ impl Jobs {
         self.shared.has_sagas.store(pending.format.has_sagas(), Relaxed);
         self.shared.restored_op.store(pending.restored_op, Relaxed);
 
-        let plan = self.scheduler.plan(pending, self.origin.elapsed());
+        let plan = self.plan(pending);
         for id in &plan.aborts {
             self.aborts.remove(id);
         }
@@ -253,6 +261,18 @@ impl Jobs {
         }
     }
 
+    fn plan(&mut self, pending: &Pending) -> Plan {
+        let now = self.origin.elapsed();
+        let Some(archive) = &self.shared.archive else { return self.scheduler.plan(pending, now) };
+
+        self.scheduler.gate.restorable = archive.restorable();
+        let plan = self.scheduler.plan(pending, now);
+        if let Some(op) = self.scheduler.gate.last_awaited() {
+            archive.hurry_through(op);
+        }
+        plan
+    }
+
     /// Waits until there may be something to start.
     async fn wait(&mut self, news: oneshot::Receiver<()>, commits: &mut Commits) {
         let now = Instant::now();
@@ -260,6 +280,12 @@ impl Jobs {
         let fallback = async {
             sleep(FALLBACK_INTERVAL).await;
             commits.next().await;
+        };
+        let archived = async {
+            match self.shared.archive.as_ref().zip(self.scheduler.gate.first_awaited()) {
+                Some((archive, op)) => archive.archived(op).await,
+                None => std::future::pending().await,
+            }
         };
 
         let first = select! {
@@ -269,6 +295,7 @@ impl Jobs {
             () = async {}, if due <= now || !self.ended.is_empty() => None,
             () = sleep_until(due) => None,
             () = fallback => None,
+            () = archived => None,
         };
         self.take_reports(first);
     }

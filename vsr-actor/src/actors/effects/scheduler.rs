@@ -6,6 +6,7 @@
 
 use super::{
     EffectConfig,
+    gate::Gate,
     lane::{Customer, Lane, Round, Ticket},
 };
 use crate::{
@@ -22,7 +23,7 @@ use crate::{
 use foldhash::HashMap;
 use std::{
     collections::BTreeMap,
-    mem,
+    iter, mem,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -147,6 +148,8 @@ struct Tracked {
     /// Whether an earlier attempt may have ended a process, so that the next one is announced.
     is_inherited: bool,
     is_untried: bool,
+    /// An operation that includes the effect and its commands.
+    read_at: u64,
     due: Duration,
     attempts: u32,
     /// The jobs that have ended without an outcome, including those that did not run the function.
@@ -201,6 +204,7 @@ pub(in crate::actors) struct Scheduler {
     /// Suspects run one at a time, so that a crash counts against only one of them.
     suspect: Option<RunningSuspect>,
     waiting_suspects: Vec<Position>,
+    pub(super) gate: Gate,
     /// During a graceful stop, the types of workflows, which alone continue.
     pub(super) stopping: Option<Vec<&'static str>>,
 }
@@ -319,6 +323,8 @@ impl Scheduler {
             ids.append(&mut self.waiting_suspects);
         }
 
+        ids.extend(iter::from_fn(|| self.gate.release()));
+
         let mut unseen = table.pending.iter_after(self.cursor);
         for (id, _) in unseen.by_ref().take(NEW_MAX) {
             ids.push(*id);
@@ -346,12 +352,14 @@ impl Scheduler {
         has_limited_attempts || !workflows.contains(&actor_type.as_str())
     }
 
-    /// Puts an effect that is not running into its lane, unless it has a valid ticket.
+    /// Puts an effect that is not running into its lane, unless it has a valid ticket or waits for the archive.
     fn enqueue(&mut self, effect: &PendingEffect, term: Term, now: Duration) {
         let id = effect.id;
-        let mut tracked = reconcile(self.tracked.remove(&id), effect, term, now);
+        let mut tracked = reconcile(self.tracked.remove(&id), effect, term, self.gate.read, now);
 
-        if tracked.ticket.is_none() {
+        if tracked.ticket.is_none()
+            && (tracked.commands.is_called_off || self.gate.admits(effect, tracked.read_at))
+        {
             self.last_ticket += 1;
             let round = Round::after(tracked.attempts);
             let ticket = Ticket { effect: id, number: self.last_ticket, round };
@@ -484,6 +492,7 @@ fn reconcile(
     earlier: Option<Tracked>,
     effect: &PendingEffect,
     term: Term,
+    read_at: u64,
     now: Duration,
 ) -> Tracked {
     let progress = &effect.progress;
@@ -509,6 +518,7 @@ fn reconcile(
         is_running: false,
         is_inherited: effect.id <= term.start || progress.retries > 0,
         is_untried,
+        read_at,
         due,
         attempts: progress.attempts,
         setbacks: progress.attempts,

@@ -2,7 +2,6 @@
 
 pub(super) mod actor;
 pub(super) mod ask;
-pub(super) mod bugs;
 pub(super) mod caller;
 pub(super) mod clauses;
 pub(super) mod command;
@@ -28,3 +27,4 @@ pub use method::{ActorMethod, MethodReply};
 pub use migration::MigrationRules;
 pub use position::{InvalidPosition, Position};
 pub use value::Encoded;
+pub(super) use vsr_replica::internal::bugs;

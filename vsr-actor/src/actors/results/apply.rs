@@ -155,6 +155,18 @@ impl Cursor {
     }
 }
 
+impl Parts {
+    /// Returns the whole result, with the op-number, time and seed of its first part, with which its handlers have run.
+    pub(super) fn join(self, last: &Commit) -> (Commit, Vec<u8>) {
+        let (op, timestamp, seed) = self.first;
+        let mut first = *last;
+        first.op = OpNumber(op);
+        first.timestamp = timestamp;
+        first.seed = seed;
+        (first, self.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat())
+    }
+}
+
 impl State {
     /// Loads the first actor of each result.
     pub(in crate::actors) fn prefetch(&self, results: &mut dyn Iterator<Item = &[u8]>) {
@@ -200,13 +212,7 @@ impl State {
             return Ok(Applied::Part);
         }
 
-        // The handlers have run with the op-number, time and seed of the first part.
-        let (op, timestamp, seed) = parts.first;
-        let whole = parts.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat();
-        let mut first = *commit;
-        first.op = OpNumber(op);
-        first.timestamp = timestamp;
-        first.seed = seed;
+        let (first, whole) = parts.join(commit);
         self.apply_whole(&first, &whole)
     }
 

@@ -4,6 +4,8 @@
 //! follows one byte, its [`Frame`]. Applying a result runs no code of the application.
 
 mod apply;
+#[cfg(feature = "archive")]
+pub mod inquiry;
 pub(super) mod wire;
 
 pub(super) use apply::Cursor;

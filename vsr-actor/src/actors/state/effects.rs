@@ -5,7 +5,9 @@ use crate::{
     TraceContext,
     actors::model::{
         ActorId, Encoded, Position,
+        command::EARLY_RESULT,
         limits::{OVERFLOW_FACTOR, is_full, usage},
+        workflow::TURN,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -73,6 +75,11 @@ impl PendingEffect {
 
     pub(in crate::actors) fn kind(&self) -> Kind {
         (self.actor.type_name.clone(), self.name.clone())
+    }
+
+    /// Returns whether the library itself does it, so that no receiver hears of it.
+    pub(in crate::actors) fn stays_inside(&self) -> bool {
+        self.name == TURN || self.name == EARLY_RESULT
     }
 
     fn is_active(&self) -> bool {

@@ -101,6 +101,14 @@ pub(in crate::actors) fn scoped(
     format_smolstr!("{},{},{type_name}{key}{idempotency_key}", type_name.len(), key.len())
 }
 
+/// Returns the idempotency key that [`scoped`] was given.
+#[cfg(feature = "archive")]
+pub(in crate::actors) fn unscoped(scoped: &str) -> Option<&str> {
+    let (type_length, rest) = scoped.split_once(',')?;
+    let (key_length, rest) = rest.split_once(',')?;
+    rest.get(type_length.parse().ok()?..)?.get(key_length.parse().ok()?..)
+}
+
 impl IdempotencyKeys {
     pub(in crate::actors) fn get(&self, key: &str) -> Option<&Stored> {
         self.by_key.get(key)

@@ -211,6 +211,35 @@ impl Remains {
         }
     }
 
+    /// Continues the log with one entry, once all runs before it were taken. The data then ends at `through`,
+    /// which may be inside that entry.
+    ///
+    /// # Errors
+    /// Returns an error if the entry is damaged, does not follow the previous one, or lacks `through`.
+    #[doc(hidden)]
+    pub fn extend(&mut self, entry: Entry, through: OpNumber) -> Result<(), RemainsError> {
+        assert!(self.rest.is_none() && self.entries.len() == 0, "the earlier runs were taken");
+
+        let follows = entry.first() == self.end.op.next() && entry.parent() == self.end.hash;
+        if !follows || !entry.is_intact() || !(entry.first()..=entry.last()).contains(&through) {
+            let what = "the entry does not follow the one before it";
+            return Err(StartError::Broken { at: entry.first(), what }.into());
+        }
+
+        let timestamp = entry.timestamp((through.0 - entry.first().0) as usize);
+        self.end = Point { op: through, hash: entry.hash(), timestamp };
+        self.rest = Some((entry, 0));
+        Ok(())
+    }
+
+    /// Takes the membership that an entry of [`extend`](Self::extend) has decided. The new group gets its
+    /// version and its limits.
+    #[doc(hidden)]
+    pub fn reconfigure(&mut self, next: Membership) {
+        self.record.membership = Some(next.clone());
+        self.membership = next;
+    }
+
     /// Returns the record of the old replica.
     #[must_use]
     pub fn record(&self) -> &Record {
@@ -246,16 +275,17 @@ impl Remains {
     pub fn next_run(&mut self) -> Option<(Entry, Range<usize>)> {
         loop {
             let (entry, from) = self.rest.take().or_else(|| Some((self.entries.next()?, 0)))?;
+            let len = entry.len().min((self.end.op.0 + 1 - entry.first().0) as usize);
+
             // A run is a stretch of operations that the state machine executes. `executes` updates
             // the session table, so it is called exactly once for each operation.
-            let Some(begin) = (from..entry.len()).find(|index| self.executes(&entry, *index))
-            else {
+            let Some(begin) = (from..len).find(|index| self.executes(&entry, *index)) else {
                 continue;
             };
 
-            let skipped = (begin + 1..entry.len()).find(|index| !self.executes(&entry, *index));
+            let skipped = (begin + 1..len).find(|index| !self.executes(&entry, *index));
             self.rest = skipped.map(|skipped| (entry.clone(), skipped + 1));
-            let end = skipped.unwrap_or(entry.len());
+            let end = skipped.unwrap_or(len);
             return Some((entry, begin..end));
         }
     }

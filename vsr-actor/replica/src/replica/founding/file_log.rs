@@ -1,10 +1,7 @@
 //! The methods of `FileLog` that create a group of one: from a surviving replica, a backup or a given state.
 
-use super::{Source, found};
-use crate::{
-    Config, FileLog, ReplicaError, StateMachine, StorageError, replica::machine::Machine,
-    storage::failed_at,
-};
+use super::{Founder, Source};
+use crate::{Config, FileLog, ReplicaError, StateMachine, StorageError, storage::failed_at};
 use std::{fs, ops::ControlFlow, path::Path};
 use vsr_core::{ClusterId, Record, ReplicaId};
 
@@ -57,9 +54,9 @@ impl FileLog {
             ControlFlow::Break(record) => return Ok(record),
         };
 
-        let cluster = source.remains.record().cluster;
-        let replica = source.remains.record().replica;
-        match found(source, Machine::new(machine), cluster, replica, replacement.log()).await {
+        let cluster = source.cluster();
+        let founder = Founder::with_usual_memory(machine, source.remains.record().replica);
+        match founder.found(source, cluster, replacement.log()).await {
             Ok(record) => Ok(replacement.commit().map(|()| record)?),
             Err(error) => {
                 replacement.abandon();
@@ -109,8 +106,8 @@ impl FileLog {
         let read = |scratch: &Path| {
             let (restored, description) = Self::read_copy(from, scratch)?;
             let source = Source::new(restored, description, from)?;
-            let cluster = cluster(source.remains.record().cluster);
-            if source.remains.record().cluster == cluster {
+            let cluster = cluster(source.cluster());
+            if source.cluster() == cluster {
                 let what = format!(
                     "cannot restore {} into its own {cluster}, because the original group may still be \
                      running: choose another cluster id",
@@ -121,7 +118,7 @@ impl FileLog {
             Ok((source, cluster))
         };
 
-        self.create_group(read, replica, Machine::new(machine)).await
+        self.create_group(read, Founder::with_usual_memory(machine, replica)).await
     }
 
     /// Creates a new group whose initial state is that of `machine`, so that a large data set need not pass
@@ -157,20 +154,15 @@ impl FileLog {
         let mut core = config.core(replica, Vec::new(), 0);
         core.version = M::VERSION;
         core.can_log_results = M::RESULT_HOOKS.is_some();
-        self.create_group(
-            |_| Ok((Source::empty(&core), config.cluster)),
-            replica,
-            Machine::new(machine),
-        )
-        .await
+        let founder = Founder::with_usual_memory(machine, replica);
+        self.create_group(|_| Ok((Source::empty(&core), config.cluster)), founder).await
     }
 
     /// Creates a group in a directory that holds no replica. `read` gets a directory for temporary files.
     async fn create_group(
         &self,
         read: impl FnOnce(&Path) -> Result<(Source, ClusterId), ReplicaError>,
-        replica: ReplicaId,
-        machine: Machine,
+        founder: Founder,
     ) -> Result<Record, ReplicaError> {
         let was_interrupted = self.is_interrupted();
         // The mark comes first, because reading a large backup takes long enough to be interrupted.
@@ -185,7 +177,7 @@ impl FileLog {
                 return Err(error);
             }
         };
-        let record = found(source, machine, cluster, replica, log).await?;
+        let record = founder.found(source, cluster, log).await?;
         replacement.commit()?;
         Ok(record)
     }

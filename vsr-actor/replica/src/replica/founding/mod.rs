@@ -2,6 +2,9 @@
 //! R10).
 
 mod file_log;
+mod replaying;
+
+pub(crate) use replaying::Continuation;
 
 use super::{
     background::{Job, write_state},
@@ -9,9 +12,10 @@ use super::{
     machine::{Machine, MachineType, StateReader, freeze, restore},
 };
 use crate::{
-    Appended, FileLog, LogStorage, Persisted, ReplicaError, StorageError, codec::Description,
-    util::random::entropy,
+    Appended, FileLog, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
+    codec::Description, util::random::entropy,
 };
+use replaying::Replay;
 use std::{future::pending, path::Path, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use vsr_core::{
@@ -30,13 +34,15 @@ impl From<RemainsError> for ReplicaError {
 }
 
 /// The data that a new group starts from.
-struct Source {
+pub(crate) struct Source {
     remains: Remains,
     /// The log in `remains`, for the type check.
     entries: Vec<Entry>,
     description: Description,
     /// The records that its snapshot needs if that is a checkpoint.
     engine_set: Option<Arc<dyn EngineSet>>,
+    /// What follows the log in `remains`.
+    continuation: Option<Continuation>,
 }
 
 impl Source {
@@ -50,6 +56,7 @@ impl Source {
             remains: Remains::new(restored)?,
             description,
             engine_set: FileLog::engine_set_of(from),
+            continuation: None,
         })
     }
 
@@ -60,7 +67,53 @@ impl Source {
             entries: Vec::new(),
             description: Description::default(),
             engine_set: None,
+            continuation: None,
         }
+    }
+
+    pub(crate) fn cluster(&self) -> ClusterId {
+        self.remains.record().cluster
+    }
+}
+
+#[cfg(feature = "archive")]
+impl Source {
+    /// Reads and verifies a backup file. It blocks.
+    pub(crate) fn of_backup(file: &Path) -> Result<Self, ReplicaError> {
+        let (restored, description) = FileLog::read_copy(file, file)?;
+        Ok(Self { engine_set: None, ..Self::new(restored, description, file)? })
+    }
+
+    pub(crate) fn continued_by(self, continuation: Continuation) -> Self {
+        Self { continuation: Some(continuation), ..self }
+    }
+}
+
+/// The only member of a new group.
+pub(crate) struct Founder {
+    machine: Machine,
+    replica: ReplicaId,
+    /// See [`Config::actor_memory_bytes`](crate::Config::actor_memory_bytes).
+    memory_bytes: u64,
+}
+
+impl Founder {
+    pub(crate) fn new<M: StateMachine>(machine: M, replica: ReplicaId, memory_bytes: u64) -> Self {
+        Self { machine: Machine::new(machine), replica, memory_bytes }
+    }
+
+    fn with_usual_memory<M: StateMachine>(machine: M, replica: ReplicaId) -> Self {
+        Self::new(machine, replica, crate::Config::default().actor_memory_bytes)
+    }
+
+    /// Creates a group of one in an empty storage. Returns once it is durable.
+    pub(crate) async fn found(
+        self,
+        source: Source,
+        cluster: ClusterId,
+        storage: FileLog,
+    ) -> Result<Record, ReplicaError> {
+        found(source, self, cluster, storage).await
     }
 }
 
@@ -79,12 +132,10 @@ pub(crate) fn check_version(
     if is_foreign { Err(StartError::CannotLogResults.into()) } else { Ok(()) }
 }
 
-/// Creates a group of one in an empty storage. Returns once it is durable.
 async fn found(
-    Source { mut remains, entries, description, engine_set }: Source,
-    mut machine: Machine,
+    Source { mut remains, entries, description, engine_set, continuation }: Source,
+    Founder { mut machine, replica, memory_bytes }: Founder,
     cluster: ClusterId,
-    replica: ReplicaId,
     mut storage: FileLog,
 ) -> Result<Record, ReplicaError> {
     check_version(&machine.of_type, remains.record().membership.as_ref())?;
@@ -101,6 +152,9 @@ async fn found(
     let stage = storage.stage();
     let types_file = storage.types_file();
     let scratch = storage.engine_set();
+
+    let replay = Replay::new(continuation, memory_bytes);
+    let budget = crate::Config { actor_memory_bytes: memory_bytes, ..crate::Config::default() };
 
     let mut job = Job::start(move || {
         let types = machine.types().clone();
@@ -126,20 +180,12 @@ async fn found(
 
             // A whole state may not fit into memory, so it passes through an engine in the new directory too.
             if let Some((machine, engine_set)) = machine.on_disk().zip(scratch.clone()) {
-                machine.attach(records_config(engine_set, &crate::Config::default()), None);
+                machine.attach(records_config(engine_set, &budget), None);
             }
             restore(machine.get_mut(), &types, StateReader::new(state))?;
         }
 
-        machine.version = remains.version();
-        while let Some((entry, mut range)) = remains.next_run() {
-            machine.version = remains.version();
-            machine.has_results = remains.logs_results();
-            while !range.is_empty() {
-                machine.apply(&entry, range.clone())?;
-                range.start += machine.applied.ends.len();
-            }
-        }
+        replay.run(&mut remains, &mut machine)?;
 
         let frozen = freeze(machine.get(), machine.version)?;
         machine.check_names(&frozen);

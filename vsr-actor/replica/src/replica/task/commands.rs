@@ -38,6 +38,11 @@ impl ReplicaTask {
             Control::CheckpointForBackup(op, result) => {
                 drop(result.send(self.checkpoint_for_backup(op)))
             }
+            #[cfg(feature = "archive")]
+            Control::SnapshotForArchive(op, result) => {
+                let types = self.user.machine.types().description();
+                drop(result.send(self.snapshot_through(op, &types)))
+            }
             Control::FreezeForBackup(result) => self.freeze_for_backup(result)?,
         }
 

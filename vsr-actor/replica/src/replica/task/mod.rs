@@ -41,6 +41,7 @@ use super::{
     shutdown::{CLOSE_TIMEOUT, Shutdown, hangs},
     status::{Health, Publisher},
     survey::Survey,
+    tail::Tail,
     types::exchange::Exchange,
     user_code::UserCode,
     writes::Writes,
@@ -95,6 +96,8 @@ pub(crate) struct ReplicaTask {
     pub(super) replay: Replay,
     /// The storage, and which of its writes are durable.
     pub(super) writes: Writes,
+    /// `None` unless the replica has an archive.
+    tail: Option<Arc<Tail>>,
     /// The channels and the timer.
     inbox: Inbox<Control, SessionReady, ReadJob>,
     /// The requests that wait for their commit, and the replies that wait to be sent.
@@ -140,6 +143,7 @@ pub(super) struct Joined {
     pub(super) exchange: Exchange,
     pub(super) replay: Replay,
     pub(super) writes: Writes,
+    pub(super) tail: Option<Arc<Tail>>,
     pub(super) mailbox: Mailbox,
     pub(super) endpoint: EndpointGuard,
     pub(super) telemetry: Telemetry,
@@ -208,6 +212,7 @@ impl ReplicaTask {
             exchange,
             replay,
             writes,
+            tail,
             mailbox,
             endpoint,
             telemetry,
@@ -248,6 +253,7 @@ impl ReplicaTask {
             user,
             exchange,
             writes,
+            tail,
             endpoint,
             telemetry,
             config,
@@ -279,6 +285,9 @@ impl ReplicaTask {
                 continue;
             }
 
+            if let Some(tail) = &self.tail {
+                tail.collect(&self.core);
+            }
             self.publish_status(publisher)?;
             self.members.publish(
                 &self.core,

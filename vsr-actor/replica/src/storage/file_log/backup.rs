@@ -57,19 +57,27 @@ pub(crate) fn write_alone(
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct BackupReader {
-    /// The header, the state and the protocol's part. The next comes last.
+    /// The header, the state, the protocol's part and the types. The next comes last.
     parts: Vec<State>,
+    #[cfg(feature = "archive")]
+    pub(crate) header: vsr_core::SnapshotHeader,
     offset: u64,
 }
 
 impl BackupReader {
-    pub(crate) fn new(owner: &Record, snapshot: &Snapshot) -> Self {
-        let (header, state) = (header_of(snapshot, Identity::of(owner)), snapshot.state().clone());
+    pub(crate) fn new(owner: &Record, snapshot: &Snapshot, types: &Description) -> Self {
+        let types = if types.is_empty() { Vec::new() } else { types.encode() };
+        let header = header_of(snapshot, Identity::of(owner), &types);
+        let state = snapshot.state().clone();
         state.blob().will_be_read();
+
         // The digests of the small parts are not used.
         let part = |bytes: Bytes| State::new(Arc::new(bytes), 0);
+        let protocol = part(snapshot.protocol().clone());
         Self {
-            parts: vec![part(snapshot.protocol().clone()), state, part(header.into())],
+            parts: vec![part(types.into()), protocol, state, part(header.into())],
+            #[cfg(feature = "archive")]
+            header: *snapshot.header(),
             offset: 0,
         }
     }

@@ -14,7 +14,7 @@ use std::{
 };
 
 /// A directory, without its subdirectories.
-pub(super) trait Files: fmt::Debug + Send + Sync {
+pub(crate) trait Files: fmt::Debug + Send + Sync {
     /// Returns the names of the files that belong to the log.
     fn list(&self) -> io::Result<Vec<String>>;
     /// Opens an existing file.
@@ -38,7 +38,7 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
 }
 
 /// An open file. Dropping it frees the contents of a removed file, so it must not be opened a second time.
-pub(super) trait DataFile: fmt::Debug + Send + Sync {
+pub(crate) trait DataFile: fmt::Debug + Send + Sync {
     fn len(&self) -> io::Result<u64>;
     /// Fills `buffer`.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
@@ -117,11 +117,11 @@ pub(super) fn rewrite(
 
 /// A directory of the file system.
 #[derive(Debug)]
-pub(super) struct Directory(pub(super) PathBuf);
+pub(crate) struct Directory(pub(crate) PathBuf);
 
 impl Directory {
     /// Creates the directory, for its owner only, and its missing parents, and fsyncs each new name.
-    pub(super) fn create_durably(&self) -> io::Result<()> {
+    pub(crate) fn create_durably(&self) -> io::Result<()> {
         let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
         let missing: Vec<_> = self.0.ancestors().take_while(is_missing).collect();
         fs::create_dir_all(self.0.parent().unwrap_or(&self.0))?;
@@ -278,7 +278,7 @@ pub(super) fn data_file(file: fs::File) -> io::Result<Arc<dyn DataFile>> {
 }
 
 /// Returns options to read and write a file that, if it is created, only its owner can open.
-pub(super) fn owner_only() -> fs::OpenOptions {
+pub(crate) fn owner_only() -> fs::OpenOptions {
     let mut options = fs::OpenOptions::new();
     options.read(true).write(true);
     #[cfg(unix)]

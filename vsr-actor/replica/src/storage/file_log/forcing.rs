@@ -100,7 +100,6 @@ impl FileLog {
             return copy.described(copy.inspect()?);
         }
         Self::inspect_snapshot(from, scratch)
-            .map(|(copy, description)| (copy.into_restored(), description))
     }
 
     /// Returns the records of actors that belong to a replica's directory, or to a snapshot file in one.

@@ -62,6 +62,30 @@ impl Inspection {
     }
 }
 
+/// Returns the contents of a storage that has only this snapshot.
+pub(super) fn restored_from(owner: Identity, snapshot: Snapshot) -> Restored {
+    let op = snapshot.op();
+    let membership = snapshot.membership();
+    let view = ViewNumber::first_of(membership.as_ref().map_or(EpochNumber(0), |it| it.epoch));
+    let record = Record {
+        cluster: owner.cluster,
+        group: owner.group,
+        replica: owner.replica,
+        incarnation: owner.incarnation,
+        membership,
+        formed: true,
+        view,
+        log_view: view,
+        start_op: op,
+    };
+    Restored {
+        record: Some(record),
+        snapshot: Some(Arc::new(snapshot)),
+        commit: op,
+        ..Restored::default()
+    }
+}
+
 impl FileLog {
     /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is
     /// written, so the directory may be read-only.
@@ -80,32 +104,9 @@ impl FileLog {
     pub(super) fn inspect_snapshot(
         path: &Path,
         scratch: &Path,
-    ) -> Result<(Inspection, Description), StorageError> {
+    ) -> Result<(Restored, Description), StorageError> {
         let (owner, snapshot, description) = read_alone(path, scratch, &mut |_, _| ())?;
-        let op = snapshot.op();
-        let membership = snapshot.membership();
-        let view = ViewNumber::first_of(membership.as_ref().map_or(EpochNumber(0), |it| it.epoch));
-        let record = Record {
-            cluster: owner.cluster,
-            group: owner.group,
-            replica: owner.replica,
-            incarnation: owner.incarnation,
-            membership,
-            formed: true,
-            view,
-            log_view: view,
-            start_op: op,
-        };
-        let restored = Restored {
-            record: Some(record.clone()),
-            snapshot: Some(Arc::new(snapshot)),
-            commit: op,
-            ..Restored::default()
-        };
-        Ok((
-            Inspection { record, op, commit: op, snapshot: op, damage: None, restored },
-            description,
-        ))
+        Ok((restored_from(owner, snapshot), description))
     }
 
     /// Like [`inspect`](Self::inspect), for a caller that holds the lock.

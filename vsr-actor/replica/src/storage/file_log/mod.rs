@@ -1,6 +1,8 @@
 //! A log in a directory. docs/internals/storage.md describes its design.
 
 mod backup;
+#[cfg(feature = "archive")]
+mod backup_check;
 mod batch;
 mod durability;
 mod engine;
@@ -37,7 +39,7 @@ pub use durability::Durability;
 use engine::Options;
 pub(crate) use files::failed_at;
 pub use files::remove_large_file;
-use files::{Directory, Files};
+pub(crate) use files::{Directory, Files};
 pub use inspection::Inspection;
 use paused::Hold;
 pub(crate) use pinned::Pinned;
@@ -51,6 +53,8 @@ use vsr_core::{Record, Restored, Write};
 use vsr_disk::EngineSet;
 use work::Work;
 use writer::Writer;
+#[cfg(feature = "archive")]
+pub(crate) use {backup_check::BackupCheck, files::owner_only};
 
 /// A [`LogStorage`] that keeps the log, the record and the snapshots of one replica in a directory.
 ///

@@ -216,8 +216,8 @@ pub(super) fn complete(
 }
 
 /// Returns the first sector of a snapshot's file.
-pub(super) fn header_of(snapshot: &Snapshot, owner: Identity) -> Vec<u8> {
-    Header::of(snapshot, owner).encode()
+pub(super) fn header_of(snapshot: &Snapshot, owner: Identity, types: &[u8]) -> Vec<u8> {
+    Header { types_bytes: types.len() as u64, ..Header::of(snapshot, owner) }.encode()
 }
 
 /// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an
@@ -289,13 +289,13 @@ pub(super) fn read_alone(
 }
 
 /// The header that precedes the state.
-struct Header {
-    identity: Identity,
-    snapshot: SnapshotHeader,
-    state_digest: u128,
-    protocol_sum: u64,
+pub(super) struct Header {
+    pub(super) identity: Identity,
+    pub(super) snapshot: SnapshotHeader,
+    pub(super) state_digest: u128,
+    pub(super) protocol_sum: u64,
     /// The length of the description of the types. Before version 5 these bytes of the header are zero.
-    types_bytes: u64,
+    pub(super) types_bytes: u64,
 }
 
 impl Header {
@@ -332,7 +332,7 @@ impl Header {
         })
     }
 
-    fn decode(sector: &[u8], newest: u32) -> Result<Self, HeaderError> {
+    pub(super) fn decode(sector: &[u8], newest: u32) -> Result<Self, HeaderError> {
         let mut fields = SectorHeader::decode_up_to(newest, MAGIC, sector)?;
         let identity = Identity::decode(&mut fields);
         let snapshot = SnapshotHeader {

@@ -3,10 +3,9 @@
 #[cfg(feature = "inject")]
 use std::cell::Cell;
 
-/// A deliberate bug in the actor layer, which proves that a check of the simulator can fail.
+/// A deliberate bug above the protocol, which proves that a check of the simulator can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[cfg_attr(not(feature = "inject"), expect(unreachable_pub, reason = "only `inject` exports it"))]
 pub enum Bug {
     /// The last queued message is delivered twice.
     DoubleDelivery,
@@ -78,11 +77,25 @@ pub enum Bug {
     InvocationIsNoChange,
     /// A batch of a feed may end inside a transaction.
     SplitFeedBatch,
+    /// The archive gets entries that are not committed.
+    ArchiveUncommitted,
+    /// A restore from an archive keeps the membership of its base.
+    IgnoreReconfiguration,
+    /// The marker of a base is written before its parts.
+    WriteMarkerFirst,
+    /// Pruning also deletes the newest base that is older than the retention.
+    PruneLastBase,
+    /// An attempt begins without waiting for the archive to have its effect.
+    SkipWaitForEffect,
+    /// An attempt begins without waiting for the archive to have its announcement.
+    SkipWaitAfterAnnouncement,
 }
 
 impl Bug {
+    /// Returns whether this thread has the bug.
     #[inline]
-    pub(in crate::actors) fn is_planted(self) -> bool {
+    #[must_use]
+    pub fn is_planted(self) -> bool {
         #[cfg(feature = "inject")]
         return PLANTED.get() == Some(self);
         #[cfg(not(feature = "inject"))]
@@ -101,7 +114,7 @@ pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
-/// Runs `code` with a bug in all actors on this thread.
+/// Runs `code` with a bug in all that runs on this thread.
 #[cfg(feature = "inject")]
 pub fn with_bug<R>(bug: Bug, code: impl FnOnce() -> R) -> R {
     struct Reset;
