@@ -11,8 +11,8 @@
 //! }
 //! ```
 //!
-//! The binary then has the commands `dev`, `serve`, `members`, `backup`, `verify`, `restore`, `inspect`,
-//! `force` and `top`.
+//! The binary then has the commands `dev`, `serve`, `members`, `backup`, `verify`, `restore`, `archive`,
+//! `inspect`, `force` and `top`.
 //!
 //! # Where to go
 //!
@@ -29,6 +29,7 @@
 //!
 //! | Feature | Default | Enables |
 //! |---|---|---|
+//! | `buckets` | no | An [archive](settings::ArchiveSettings) in S3, Google Cloud Storage or Azure. One in a directory needs no feature. |
 //! | `disk` | yes | The storage engine that keeps actors on disk. A program without actors can leave it out. |
 //! | `gateway` | no | `Server::gateway`, an HTTP and JSON API for actors, and the re-export of `vsr_gateway`. |
 //! | `opentelemetry` | no | Traces of calls, effects and workflows, which the server exports by OTLP as the variables `OTEL_*` say. |
@@ -38,6 +39,7 @@
 mod actors;
 mod admin;
 mod admin_client;
+mod archive;
 pub mod auth;
 pub mod backup;
 mod command_line;

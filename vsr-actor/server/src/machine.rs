@@ -18,6 +18,7 @@ use vsr_actor::{
     Config, FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine,
     StorageError, Tcp, VsrServer,
     actors::{ActorSystem, Effects},
+    archive::{Restore, Writer},
     vsr_core::{ClusterId, Record},
 };
 
@@ -99,6 +100,14 @@ pub(crate) struct Launch {
     pub(crate) log: FileLog,
     pub(crate) journal: Journal,
     pub(crate) effects: Option<Effects>,
+    pub(crate) archive: Option<Writer>,
+}
+
+/// A replica that has started.
+pub(crate) struct Launched {
+    pub(crate) replica: AnyReplica,
+    /// Writes its archive, if it has one.
+    pub(crate) writing: Option<BoxFuture<'static, ()>>,
 }
 
 /// How a replica with an empty directory gets into a group.
@@ -127,7 +136,7 @@ pub(crate) trait Machine: Send + Sync {
 
     fn serve_clients(&self, launch: PortLaunch) -> io::Result<ClientListener>;
 
-    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError>;
+    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<Launched, ReplicaError>;
 
     async fn start_cluster(
         &self,
@@ -148,6 +157,8 @@ pub(crate) trait Machine: Send + Sync {
         id: ReplicaId,
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, ReplicaError>;
+
+    async fn restore_archive(&self, restore: Restore<'_>) -> Result<Record, ReplicaError>;
 
     /// Loads a backup, and describes the state in it.
     fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError>;
@@ -241,10 +252,16 @@ impl<M: StateMachine> Machine for Typed<M> {
             .listen_on(listener, security)
     }
 
-    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError> {
-        let Launch { id, group, config, log, journal, effects } = launch;
-        let builder = (self.replica)(id, group, self.factory_with(effects)());
-        Ok(Arc::new(tcp.start(builder.config(config).storage(log).observer(journal)).await?))
+    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<Launched, ReplicaError> {
+        let Launch { id, group, config, log, journal, effects, archive } = launch;
+        let mut builder = (self.replica)(id, group, self.factory_with(effects)());
+        if let Some(writer) = &archive {
+            builder = writer.attach(builder);
+        }
+
+        let replica = tcp.start(builder.config(config).storage(log).observer(journal)).await?;
+        let writing = archive.map(|writer| writer.run(&replica));
+        Ok(Launched { replica: Arc::new(replica), writing })
     }
 
     async fn start_cluster(
@@ -274,9 +291,13 @@ impl<M: StateMachine> Machine for Typed<M> {
         id: ReplicaId,
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, ReplicaError> {
-        let refused = |error: OptionsError| StorageError::new(error.to_string()).for_a_person();
-        paths::check_data(log.directory(), log).map_err(refused)?;
+        check_target(log)?;
         log.force_from_with(from, id, cluster, (self.factory)()).await
+    }
+
+    async fn restore_archive(&self, restore: Restore<'_>) -> Result<Record, ReplicaError> {
+        check_target(restore.log)?;
+        restore.run((self.factory)()).await
     }
 
     fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError> {
@@ -293,4 +314,10 @@ impl<M: StateMachine> Machine for Typed<M> {
         };
         Ok((found, summary))
     }
+}
+
+/// Refuses to restore into a path that looks mistyped.
+fn check_target(log: &FileLog) -> Result<(), StorageError> {
+    let refused = |error: OptionsError| StorageError::new(error.to_string()).for_a_person();
+    paths::check_data(log.directory(), log).map_err(refused)
 }

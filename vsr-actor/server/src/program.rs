@@ -9,8 +9,9 @@ use std::{
 use vsr_actor::{ErrorChain, actors::Stats};
 
 /// Messages name these commands in backticks and without the binary, whose name only [`Program`] knows.
-const COMMANDS: [&str; 9] =
-    ["dev", "serve", "members", "backup", "verify", "restore", "inspect", "force", "top"];
+const COMMANDS: [&str; 10] = [
+    "dev", "serve", "members", "backup", "verify", "restore", "archive", "inspect", "force", "top",
+];
 
 /// The commands that only a server with actors has.
 const ACTOR_COMMANDS: [&str; 4] = ["actors", "dead-letters", "effects", "workflows"];

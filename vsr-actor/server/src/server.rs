@@ -4,6 +4,7 @@ use crate::{
     Options, Program, Running, ServeError, Settings,
     actors::effects::EffectsTask,
     admin,
+    archive::ArchiveRestore,
     backup::{self, BackupError},
     command_line::{self, Command, Serving},
     demo::Demo,
@@ -343,12 +344,12 @@ impl<M: StateMachine> Server<M> {
         backup::verify(&self.machine, file)
     }
 
-    /// Creates a group of one from a backup, as `restore` does. Returns the next steps for the operator.
+    /// Creates a group of one from a backup or from the end of an archive, as `restore` does. Returns the next steps for the operator.
     ///
     /// # Errors
     /// See [`OfflineError`].
     pub async fn restore(&self, flags: Restore) -> Result<String, OfflineError> {
-        offline::restore(&self.app(), flags).await
+        offline::restore(&self.app(), flags, ArchiveRestore::default()).await
     }
 
     /// Makes a stopped replica a group of one, as `force` does. Returns the next steps for the operator.

@@ -148,9 +148,8 @@ impl Picture {
             let style = if it.failures == 0 { Style::new().yellow() } else { Style::new() };
             old(style).apply_to(plain(&it.summary)).to_string()
         }));
-        lines.extend(
-            self.now.versions.iter().map(|it| old(Style::new()).apply_to(plain(it)).to_string()),
-        );
+        let notes = self.now.versions.iter().chain(&self.now.archive);
+        lines.extend(notes.map(|note| old(Style::new()).apply_to(plain(note)).to_string()));
         let titles = [
             "",
             "role",

@@ -18,7 +18,7 @@ use std::{
 
 #[derive(Args)]
 #[command(about = None, long_about = None)]
-pub(super) struct Format {
+pub(crate) struct Format {
     /// Prints one JSON object per line, and shortens nothing.
     #[arg(long)]
     pub(super) json: bool,

@@ -5,6 +5,7 @@ mod commands;
 pub(crate) mod effects;
 mod erase;
 mod find;
+pub(crate) mod inquiry;
 mod json;
 pub(crate) mod monitor;
 mod plain;
@@ -13,6 +14,8 @@ mod route;
 mod send;
 mod table;
 mod workflows;
+
+pub(crate) use table::rounded;
 
 use crate::{
     Program, Server,

@@ -235,7 +235,7 @@ pub(super) fn or_null(json: Option<String>) -> String {
 }
 
 /// Shows seconds in the largest unit of which there are at least two.
-pub(super) fn rounded(seconds: u64) -> String {
+pub(crate) fn rounded(seconds: u64) -> String {
     let units = [(86_400, "d"), (3600, "h"), (60, "m")];
     let (size, unit) = units.into_iter().find(|(size, _)| seconds >= 2 * size).unwrap_or((1, "s"));
     format!("{}{unit}", seconds / size)

@@ -2,7 +2,7 @@
 
 use super::backup_body::BackupBody;
 use crate::{
-    Program,
+    Program, archive,
     http::IdleTimer,
     program::error_message,
     replica::AnyReplica,
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use vsr_actor::{
     ConnectionError, HandshakeError, Health, Members, NotReady, ReplicaId, Tcp, TcpConnection,
     TcpPeer,
+    archive::Watch,
     vsr_core::{ClusterId, Membership, Unready},
 };
 
@@ -53,6 +54,7 @@ pub(crate) struct ProcessState {
     tcp: Option<Arc<Tcp>>,
     started: Instant,
     phase: Mutex<Phase>,
+    archive: Mutex<Option<Watch>>,
     /// The runtime of the gateway, once that is served.
     pub(crate) gateway: OnceLock<tokio::runtime::Handle>,
 }
@@ -71,11 +73,16 @@ impl ProcessState {
             started: Instant::now(),
             gateway: OnceLock::new(),
             phase: Mutex::new(Phase::Starting),
+            archive: Mutex::default(),
         }
     }
 
     pub(crate) fn enter(&self, phase: Phase) {
         *self.phase.lock() = phase;
+    }
+
+    pub(crate) fn show_archive(&self, watch: Watch) {
+        *self.archive.lock() = Some(watch);
     }
 
     fn phase(&self) -> Phase {
@@ -205,6 +212,7 @@ impl ProcessState {
             "inside": inside,
             "peers": peers.collect::<Vec<_>>(),
             "storage": { "directory": self.data, "durability": self.durability.to_string(), "stalled": stalled },
+            "archive": self.archive.lock().as_ref().map(|watch| archive::status::json(&watch.report())),
         })
     }
 }

@@ -9,6 +9,7 @@ pub(crate) use serving::{MakeEffects, Serving, with_effects, with_gateway_flags}
 use crate::{
     AdminClient, AdminError, Program,
     admin::await_activation,
+    archive::{ArchiveRestore, archive},
     backup,
     machine::App,
     members::{MemberChange, UNKNOWN_CHANGE},
@@ -17,7 +18,7 @@ use crate::{
     program::print,
     progress,
     serve::WRONG_SETTINGS,
-    settings::NoSettings,
+    settings::{ArchiveSettings, NoSettings},
     top,
 };
 use clap::{ArgMatches, Args, Subcommand};
@@ -117,17 +118,24 @@ fn chosen<'a>(commands: &'a [Command], matches: &'a ArgMatches) -> (&'a Command,
 
 /// Returns the built-in commands and the application's own, which replace those of the same name.
 pub(crate) fn commands(serving: &Serving, own: &[Command]) -> Vec<Command> {
+    let serve = Command::serve(serving.clone());
+    let actual_serve = own.iter().rfind(|command| command.name == serve.name).unwrap_or(&serve);
+    let restoring = if ArchiveSettings::are_in(&actual_serve.parser()) {
+        vec![Command::quiet("restore", restore), Command::quiet("archive", archive)]
+    } else {
+        vec![Command::quiet("restore", restore_backup)]
+    };
+
     let mut commands = vec![
         Command::dev::<NoSettings>(None),
-        Command::serve(serving.clone()),
+        serve,
         Command::new("members", members),
         Command::quiet("top", top),
         Command::quiet("backup", backup),
         Command::quiet("verify", verify),
-        Command::quiet("restore", restore),
-        Command::quiet("inspect", inspect),
-        Command::quiet("force", force),
     ];
+    commands.extend(restoring);
+    commands.extend([Command::quiet("inspect", inspect), Command::quiet("force", force)]);
 
     for command in own.iter().cloned() {
         match commands.iter_mut().find(|known| known.name == command.name) {
@@ -313,16 +321,33 @@ async fn verify(app: Arc<App>, VerifyCommand { file }: VerifyCommand) -> Outcome
     Ok(())
 }
 
-/// Creates a new group of one replica from a backup. The original group is not affected.
+/// Creates a new group of one replica from an archive or a backup. The original group is not affected.
 #[derive(Args)]
 struct RestoreCommand {
     #[command(flatten)]
     flags: Restore,
+    #[command(flatten)]
+    of_archive: ArchiveRestore,
 }
 
-async fn restore(app: Arc<App>, RestoreCommand { flags }: RestoreCommand) -> Outcome {
-    print(&format!("{}\n", offline::restore(&app, flags).await?));
+async fn restore(app: Arc<App>, RestoreCommand { flags, of_archive }: RestoreCommand) -> Outcome {
+    print(&format!("{}\n", offline::restore(&app, flags, of_archive).await?));
     Ok(())
+}
+
+/// Creates a new group of one replica from a backup. The original group is not affected.
+#[derive(Args)]
+struct RestoreBackupCommand {
+    #[command(flatten)]
+    flags: Restore,
+}
+
+/// Stands in for `restore` if the application's own `serve` writes no archive.
+async fn restore_backup(
+    app: Arc<App>,
+    RestoreBackupCommand { flags }: RestoreBackupCommand,
+) -> Outcome {
+    restore(app, RestoreCommand { flags, of_archive: ArchiveRestore::default() }).await
 }
 
 /// Describes the data directory of a stopped replica, without changing it.

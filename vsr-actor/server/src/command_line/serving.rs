@@ -7,7 +7,7 @@ use crate::{
     machine::App,
     process,
     serve::{self, hosted::Hosted},
-    settings::{GatewaySettings, Layer, OptionsError, Overrides, WithOwn},
+    settings::{ArchiveBeside, GatewaySettings, Layer, OptionsError, Overrides, WithOwn},
 };
 use clap::{ArgMatches, Args};
 use std::sync::Arc;
@@ -36,6 +36,9 @@ struct ServeCommand<T: Args> {
     more: T,
 }
 
+/// `T` are the flags of this kind of server, and `S` those of the application's effects.
+type More<T, S> = WithOwn<WithOwn<T, ArchiveBeside<S>>, S>;
+
 /// The flags of one server's replicas, without their types.
 #[derive(Clone)]
 pub(crate) struct Serving {
@@ -44,12 +47,11 @@ pub(crate) struct Serving {
 }
 
 impl Serving {
-    /// `T` are the flags of this kind of server, and `S` those of the application's effects.
     pub(crate) fn new<T: Overrides + 'static, S: Layer + 'static>(
         make: Option<MakeEffects<S>>,
     ) -> Self {
         Self {
-            flags: ServeCommand::<WithOwn<T, S>>::augment_args,
+            flags: ServeCommand::<More<T, S>>::augment_args,
             prepare: Arc::new(move |app, matches, given| {
                 prepare::<T, S>(app, matches, given, make.as_ref())
             }),
@@ -89,7 +91,7 @@ fn prepare<T: Overrides, S: Layer>(
     given: Settings,
     make: Option<&MakeEffects<S>>,
 ) -> Result<Prepared, OptionsError> {
-    let ServeCommand::<WithOwn<T, S>> { settings, more } = parsed(matches);
+    let ServeCommand::<More<T, S>> { settings, more } = parsed(matches);
     let settings = settings.over(given);
     let (settings, WithOwn { overrides, own }, gateway) = if app.gateway.is_some() {
         let all = WithOwn { overrides: parsed::<GatewaySettings>(matches), own: more };
@@ -99,6 +101,7 @@ fn prepare<T: Overrides, S: Layer>(
         let (settings, more) = settings.load_with(more, &app.program)?;
         (settings, more, GatewaySettings::default())
     };
+    let WithOwn { overrides, own: archive } = overrides;
 
     let app = with_effects(app.clone(), make, own)?;
     let app = with_holds(app, overrides.effect_holds())?;
@@ -108,6 +111,7 @@ fn prepare<T: Overrides, S: Layer>(
     overrides.apply(&mut config);
     let mut options = settings.options(config)?;
     port.apply(&mut options);
+    archive.0.apply(&mut options)?;
     Ok(Prepared { app, options, gateway })
 }
 

@@ -11,6 +11,7 @@ mod version_gauges;
 use crate::{
     Program,
     actors::monitor::Monitor,
+    archive,
     group::Group,
     http::{Caller, ResponseBody, TEXT, full_response, response},
     members::MembersReport,
@@ -33,7 +34,11 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval},
 };
 use update::{ConsoleInfo, PanelInfo, Tolerance, Update, now};
-use vsr_actor::{ReplicaId, Tcp, TcpConnection, TcpPeer, observe::prometheus::Metrics};
+use vsr_actor::{
+    ReplicaId, Tcp, TcpConnection, TcpPeer,
+    archive::{Report, Watch},
+    observe::prometheus::Metrics,
+};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 const PAGE: &str = concat!(
@@ -75,6 +80,7 @@ struct LiveState {
     tcp: Option<Arc<Tcp>>,
     /// Set once the replicas are running.
     group: Mutex<Option<Group>>,
+    archive: Mutex<Option<(ReplicaId, Watch)>>,
 }
 
 fn open_ports(program: &Program) -> Vec<PanelInfo> {
@@ -108,12 +114,22 @@ impl Live {
             places: Arc::new(Semaphore::new(WATCHERS_MAX)),
             tcp,
             group: Mutex::default(),
+            archive: Mutex::default(),
         }))
     }
 
     /// Starts showing `group`.
     pub(crate) fn show(&self, group: Group) {
         *self.0.group.lock() = Some(group);
+    }
+
+    /// Starts showing the archive of the only replica.
+    pub(crate) fn show_archive(&self, replica: ReplicaId, watch: Watch) {
+        *self.0.archive.lock() = Some((replica, watch));
+    }
+
+    fn archive(&self) -> Option<(ReplicaId, Report)> {
+        self.0.archive.lock().as_ref().map(|(replica, watch)| (*replica, watch.report()))
     }
 
     /// Returns `None` while the process is starting.
@@ -131,6 +147,9 @@ impl Live {
             times.tick().await;
             if let Some(group) = self.group() {
                 version_gauges::record_gauges(&group);
+            }
+            if let Some((replica, report)) = self.archive() {
+                archive::status::record_gauges(&report, replica);
             }
             let metrics = self.0.metrics.as_ref().map(Metrics::render).unwrap_or_default();
             let now = Instant::now();
@@ -200,6 +219,10 @@ impl Live {
         update.actor_types = self.0.actor_types.lock().clone();
         update.program = self.0.program.name.into();
         update.console = self.0.program.console.as_ref().map(ConsoleInfo::from);
+        if let Some((_, report)) = self.archive() {
+            update.archive = archive::status::lines(&report, &self.0.program);
+            update.panels.push(archive::status::panel(&report, &self.0.program));
+        }
         if let Some(group) = self.group() {
             let (statuses, roster) = (group.statuses(), group.roster());
             let report = match &roster {

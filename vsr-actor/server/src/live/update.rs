@@ -21,6 +21,9 @@ pub(crate) struct Update {
     /// The versions as lines for `top`. The page has them as a panel. Older releases send none.
     #[serde(default)]
     pub(crate) versions: Vec<String>,
+    /// The same for the archive.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) archive: Vec<String>,
     /// The current state of all replicas. Empty while the process is starting.
     pub(crate) replicas: Vec<ReplicaInfo>,
     /// Throughput and latency, second by second.

@@ -45,8 +45,8 @@ pub struct Force {
 /// The flags of `restore`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Restore {
-    /// The backup; `-` reads it from standard input.
-    #[arg(long, value_name = "FILE")]
+    /// The backup, or the directory or URL of an archive; `-` reads a backup from standard input.
+    #[arg(long, value_name = "SOURCE")]
     pub from: PathBuf,
     /// An empty directory, for the first replica of the new group.
     #[arg(long, value_name = "DIR")]
@@ -151,6 +151,13 @@ pub enum OfflineError {
     /// The confirmation cannot be read from standard input.
     #[error("cannot read the confirmation ({0}): give --yes to run without a prompt")]
     NoAnswer(io::Error),
+    /// The archive cannot be read, or does not reach the moment that was asked for.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Archive {
+        /// The cause, and the next step.
+        reason: String,
+    },
 }
 
 fn names(ids: &[impl Display]) -> String {
@@ -163,7 +170,7 @@ fn with_history(record: &Record) -> String {
     history.map_or_else(String::new, |history| format!(", with history {history}"))
 }
 
-fn confirm() -> Result<(), OfflineError> {
+pub(crate) fn confirm() -> Result<(), OfflineError> {
     print("Type `yes` to continue: ");
     let mut answer = String::new();
     match io::stdin().read_line(&mut answer).map_err(OfflineError::NoAnswer)? {

@@ -1,7 +1,8 @@
-//! `restore` and `force --from`: create a new group from a backup or a copy.
+//! `restore` and `force --from`: create a new group from an archive, a backup or a copy.
 
 use super::{OfflineError, Restore, confirm, print, with_history};
 use crate::{
+    archive::{ArchiveRestore, is_archive},
     backup::{input_path, is_stream},
     machine::App,
     progress,
@@ -12,11 +13,40 @@ use std::{
     path::Path,
     slice,
 };
-use vsr_actor::{FileLog, vsr_core::ClusterId};
+use vsr_actor::{
+    FileLog,
+    vsr_core::{ClusterId, Record},
+};
 
-/// Creates a group of one from a backup. Returns the next steps for the operator.
-pub(crate) async fn restore(app: &App, flags: Restore) -> Result<String, OfflineError> {
-    restore_from(app, &flags.data, &flags.from, &flags.peer, true).await
+/// Creates a group of one from an archive or a backup. Returns the next steps for the operator.
+pub(crate) async fn restore(
+    app: &App,
+    Restore { from, data, peer }: Restore,
+    of_archive: ArchiveRestore,
+) -> Result<String, OfflineError> {
+    if from.is_file() && of_archive.is_given() {
+        let reason = format!(
+            "{} is a backup, which has only one moment and no keys: give an archive in --from, or only --data and --peer",
+            from.display()
+        );
+        return Err(OfflineError::Archive { reason });
+    }
+    if !is_archive(&from) && !of_archive.is_given() {
+        return restore_from(app, &data, &from, &peer, true).await;
+    }
+
+    let group = NewGroup::new(&data, &peer)?;
+    let prepared = of_archive.prepare(app, &from).await?;
+    prepared.print(&group.announcement(&prepared));
+
+    let effects = format!("archive effects {}", prepared.flags_of_effects());
+    let record =
+        prepared.run(app, &group.log, peer.id, &|original| group.cluster(original)).await?;
+    let mut steps = group.next_steps(app, &record);
+    if app.program.actors.is_some() {
+        steps += &app.program.message(&format!("\n`{effects}` lists the effects to compare."));
+    }
+    Ok(steps)
 }
 
 pub(super) async fn restore_from(
@@ -26,40 +56,80 @@ pub(super) async fn restore_from(
     peer: &Peer,
     yes: bool,
 ) -> Result<String, OfflineError> {
-    let log = FileLog::new(data);
-    if log.record()?.is_some() {
-        return Err(OfflineError::InUse { path: data.into() });
+    let group = NewGroup::new(data, peer)?;
+    if is_archive(from) {
+        let reason = "--from names an archive: use `restore` for it".into();
+        return Err(OfflineError::Archive { reason });
     }
     if !is_stream(from) {
         from.metadata().map_err(|error| OfflineError::NoSource { path: from.into(), error })?;
     }
-    let (id, shown) = (peer.id, data.display());
-    print(&format!(
-        "{shown} becomes a new group of one replica, {id}, from {}. The original group is not affected.\n",
-        from.display()
-    ));
+
+    print(&group.announcement(&from.display()));
     if !yes {
         confirm()?;
     }
-    let usual = cluster_of(slice::from_ref(peer));
-    // The original group may still be running, so the new one needs a different cluster id.
-    let choose = |original| {
-        if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual }
-    };
+
     let _spinner = progress::spinner("restoring");
-    let record = app.machine.restore(&log, input_path(from), id, &choose).await?;
-    let (cluster, history) = (record.cluster, with_history(&record));
-    let flag =
-        if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
-    let start =
-        app.program.serve_line(&format!("--id {} --peer {peer} --data '{shown}'{flag}", id.0));
-    let end = super::inspect::end_of_data(&log);
-    let join = app.program.message("--join");
-    Ok(app.program.after_new_group(format!(
-        "The new group is {cluster}{history}.\n\
-         - {end}\n\
-         - Restore on this machine only. The other replicas start on empty directories, with {join}.\n\
-         - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
-         Start it with `{start}`, and with other ports if the default ones are in use.",
-    )))
+    let choose = |original| group.cluster(original);
+    let record = app.machine.restore(&group.log, input_path(from), peer.id, &choose).await?;
+    Ok(group.next_steps(app, &record))
+}
+
+/// A group of one in a directory that holds no replica yet.
+struct NewGroup<'a> {
+    log: FileLog,
+    peer: &'a Peer,
+    /// The cluster id that needs no flag.
+    usual_cluster: ClusterId,
+}
+
+impl<'a> NewGroup<'a> {
+    fn new(data: &Path, peer: &'a Peer) -> Result<Self, OfflineError> {
+        let log = FileLog::new(data);
+        if log.record()?.is_some() {
+            return Err(OfflineError::InUse { path: data.into() });
+        }
+        Ok(Self { log, peer, usual_cluster: cluster_of(slice::from_ref(peer)) })
+    }
+
+    fn announcement(&self, source: &dyn std::fmt::Display) -> String {
+        format!(
+            "{} becomes a new group of one replica, {}, from {source}. The original group is not affected.\n",
+            self.log.directory().display(),
+            self.peer.id,
+        )
+    }
+
+    /// The original group may still be running, so the new one needs a different cluster id.
+    fn cluster(&self, original: ClusterId) -> ClusterId {
+        if original == self.usual_cluster {
+            ClusterId(RandomState::new().hash_one(original.0) >> 1)
+        } else {
+            self.usual_cluster
+        }
+    }
+
+    fn next_steps(&self, app: &App, record: &Record) -> String {
+        let Self { log, peer, usual_cluster } = self;
+        let cluster = record.cluster;
+        let history = with_history(record);
+        let end = super::inspect::end_of_data(log);
+        let join = app.program.message("--join");
+
+        let mut flags =
+            format!("--id {} --peer {peer} --data '{}'", peer.id.0, log.directory().display());
+        if cluster != *usual_cluster {
+            flags += &format!(" --cluster-id {}", cluster.0);
+        }
+        let start = app.program.serve_line(&flags);
+
+        app.program.after_new_group(format!(
+            "The new group is {cluster}{history}.\n\
+             - {end}\n\
+             - Restore on this machine only. The other replicas start on empty directories, with {join}.\n\
+             - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
+             Start it with `{start}`, and with other ports if the default ones are in use.",
+        ))
+    }
 }

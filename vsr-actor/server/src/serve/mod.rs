@@ -17,9 +17,10 @@ pub use running::Running;
 
 use crate::{
     admin::{Admin, Phase, ProcessState, refusals},
+    archive::WriterThread,
     group::Group,
     live::{Live, journal::Journal},
-    machine::{App, Launch, PortLaunch, Start},
+    machine::{App, Launch, Launched, PortLaunch, Start},
     members::Roster,
     replica::{AnyReplica, BoxFuture},
     settings::{GatewaySettings, Options, secrets},
@@ -104,7 +105,8 @@ async fn start_process(
     background.spawn(log_refusals(tcp.clone()));
     let launcher =
         Launcher { app: &app, options: &options, tcp: &tcp, state: &state, live, journal };
-    let roster = launcher.start(record.is_some_and(|record| record.membership.is_some())).await?;
+    let (roster, archive) =
+        launcher.start(record.is_some_and(|record| record.membership.is_some())).await?;
     let clients = clients
         .map(|(listener, _)| serve_clients(&app, &options, &roster.replica, listener))
         .transpose()?;
@@ -140,6 +142,7 @@ async fn start_process(
         ports: JoinSet::new(),
         stop_ports: watch::channel(false).0,
         stop_effects,
+        archive,
         task_failure,
         background,
     })
@@ -221,7 +224,7 @@ struct Launcher<'a> {
 }
 
 impl Launcher<'_> {
-    async fn start(&self, has_group: bool) -> Result<Roster, ServeError> {
+    async fn start(&self, has_group: bool) -> Result<(Roster, Option<WriterThread>), ServeError> {
         let options = self.options;
         let members: Vec<_> = options.peers.iter().map(|peer| peer.id).collect();
         let others: Vec<_> = members.iter().copied().filter(|id| *id != options.id).collect();
@@ -244,9 +247,9 @@ impl Launcher<'_> {
                 marker.display()
             );
         } else if !options.no_new_group {
-            let roster = self.launch(Start::Found(members)).await?;
+            let (roster, archive) = self.launch(Start::Found(members)).await?;
             if !auto_replace::finds_group(&roster.replica).await {
-                return Ok(roster);
+                return Ok((roster, archive));
             }
             marker::write(&options.data)?;
             self.state.enter(Phase::Starting);
@@ -267,9 +270,15 @@ impl Launcher<'_> {
         self.launch(Start::Join(others)).await
     }
 
-    async fn launch(&self, group: Start) -> Result<Roster, ServeError> {
+    async fn launch(&self, group: Start) -> Result<(Roster, Option<WriterThread>), ServeError> {
         let Options { id, config, data, durability, peers, peer_security, .. } = self.options;
         let log = FileLog::new(data).durability(durability.0);
+        let writer = self.options.archive.as_ref().map(|archive| archive.writer(config));
+        if let Some(writer) = &writer {
+            self.state.show_archive(writer.watch());
+            self.live.show_archive(*id, writer.watch());
+        }
+
         let launch = Launch {
             id: *id,
             group,
@@ -277,8 +286,11 @@ impl Launcher<'_> {
             log,
             journal: self.journal.clone(),
             effects: self.app.effect_functions(),
+            archive: writer,
         };
-        let replica = self.app.machine.start(launch, self.tcp).await?;
+        let Launched { replica, writing } = self.app.machine.start(launch, self.tcp).await?;
+        let archive = writing.map(WriterThread::spawn).transpose().map_err(ServeError::Threads)?;
+
         if peer_security.as_ref().is_some_and(|it| !it.is_optional()) {
             let failed =
                 |error| StorageError::new(format!("cannot write into {}: {error}", data.display()));
@@ -291,7 +303,7 @@ impl Launcher<'_> {
             .asking_as(self.options.tcp(peers.iter().map(|peer| peer.id)))
             .over(self.tcp.clone());
         self.live.show(Group::Member(Box::new(roster.clone())));
-        Ok(roster)
+        Ok((roster, archive))
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{DirectoryError, ServeError};
 use crate::{
     admin::{Phase, ProcessState},
+    archive::WriterThread,
     members::Roster,
     replica::{BoxFuture, handle},
 };
@@ -106,6 +107,7 @@ pub(crate) struct Process {
     pub(super) stop_ports: watch::Sender<bool>,
     /// It is closed once the attempts in flight have ended.
     pub(super) stop_effects: watch::Sender<bool>,
+    pub(super) archive: Option<WriterThread>,
     pub(super) task_failure: watch::Receiver<Option<String>>,
     /// Tasks that are aborted when this is dropped.
     pub(super) background: JoinSet<()>,
@@ -157,6 +159,9 @@ impl Process {
             let ended = self.roster.replica.shutdown().await;
             // Send the replica's last messages.
             self.tcp.shutdown().await;
+            if let Some(archive) = self.archive.take() {
+                archive.finish().await;
+            }
             self.background.shutdown().await;
             ended.map_err(|error| self.explain(error))
         })

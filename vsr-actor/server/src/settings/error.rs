@@ -172,4 +172,11 @@ pub enum OptionsError {
         /// The marker file that records this.
         path: PathBuf,
     },
+    /// The settings of the archive are invalid.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Archive {
+        /// Which setting, and what to do.
+        reason: String,
+    },
 }

@@ -1,14 +1,17 @@
 //! Completes flags from the environment and the configuration file.
 
 use super::{
-    Layer, OptionsError, Settings, paths,
+    ArchiveSettings, Layer, OptionsError, Settings, paths,
     redact::{redact, redact_entry},
     service_links::{Variables, is_of_service},
 };
 use crate::{Program, program::TOKEN_VARIABLE};
 use clap::{Arg, ArgAction, Args, Command, error::ErrorKind};
 use serde::Deserialize;
-use std::{env, fs, path::Path};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
 use toml::{
     Spanned,
     de::{DeTable, Deserializer},
@@ -77,6 +80,27 @@ impl Settings {
             Ok(in_file) => Ok(over_file(settings, in_file)),
             Err(error) => Err(OptionsError::File { path, error }),
         }
+    }
+}
+
+impl ArchiveSettings {
+    /// Completes the flags of a command from the environment and a replica's file, whose other keys it ignores.
+    pub(crate) fn load_alone(
+        self,
+        config: Option<PathBuf>,
+        program: &Program,
+    ) -> Result<Self, OptionsError> {
+        let given = self.over(from_variables(program, &|name| env::var_os(name))?);
+        let mut in_file = Self::default();
+        Settings { config, ..Settings::default() }.complete(
+            program,
+            Settings::over,
+            |mut table| {
+                in_file = Self::deserialize(Deserializer::from(take_keys::<Self>(&mut table)))?;
+                Ok(Settings::default())
+            },
+        )?;
+        Ok(given.over(in_file))
     }
 }
 

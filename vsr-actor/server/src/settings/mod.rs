@@ -1,5 +1,6 @@
 //! The settings of a replica, from flags, the environment and a TOML file, in this order of precedence.
 
+mod archive;
 mod client_port;
 mod durability;
 mod error;
@@ -17,6 +18,8 @@ pub(crate) mod secrets;
 mod service_links;
 mod upgrades;
 
+pub(crate) use archive::ArchiveBeside;
+pub use archive::ArchiveSettings;
 pub use client_port::ClientPortSettings;
 pub use durability::{DurabilityError, StoredWhen};
 pub use error::OptionsError;
@@ -29,7 +32,9 @@ pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
 pub(crate) use secret_file::SecretFile;
 pub use secrets::{parse_password, read_password};
-pub(crate) use upgrades::{ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn};
+pub(crate) use upgrades::{
+    ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn, restore_memory_budget,
+};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! Validates the settings of a replica, and fills in their defaults.
 
 use super::{OptionsError, Peer, SecretFile, Settings, StoredWhen, cluster_of, host_name, secrets};
-use crate::{auth::Password, sockets::check_address, tls::Tls};
+use crate::{archive::ArchiveOptions, auth::Password, sockets::check_address, tls::Tls};
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 use vsr_actor::{ClientSecurity, Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
 
@@ -52,6 +52,7 @@ pub struct Options {
     /// How replicas authenticate each other.
     pub peer_security: Option<PeerSecurity>,
     pub(crate) secret_files: Vec<SecretFile>,
+    pub(crate) archive: Option<ArchiveOptions>,
 }
 
 impl Settings {
@@ -137,6 +138,7 @@ impl Settings {
             admin_password: None,
             peer_security,
             secret_files,
+            archive: None,
             peers,
         })
     }

@@ -7,7 +7,7 @@ use tracing::warn;
 use vsr_actor::FileLog;
 
 /// Returns what is wrong with the path, and what to do.
-fn mistake(path: &Path) -> Option<&'static str> {
+pub(crate) fn mistake(path: &Path) -> Option<&'static str> {
     const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
     let text = path.to_string_lossy();
     let starts_name = |it: char| it.is_ascii_alphabetic() || "_{(".contains(it);

@@ -116,6 +116,11 @@ fn memory_budget(flag_mib: Option<NonZeroU32>, usual: u64, available: Option<u64
     budget
 }
 
+/// Returns the budget that `serve` would have without a flag.
+pub(crate) fn restore_memory_budget(config: &Config) -> u64 {
+    memory_budget(None, config.actor_memory_bytes, crate::process::available_memory())
+}
+
 impl Overrides for ActorSettings {
     fn apply(self, config: &mut Config) {
         self.version.apply(config);

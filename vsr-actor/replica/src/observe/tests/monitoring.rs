@@ -18,10 +18,15 @@ fn metrics() -> impl Iterator<Item = &'static Metric> {
 /// The gateway and the server have no table of metrics. The tests of the order service read theirs from a running server.
 fn kind_of(name: &str) -> Option<MetricKind> {
     match name {
-        "vsr_gateway_requests_total" => Some(MetricKind::Counter),
-        "vsr_gateway_tokens_stale" | "vsr_learners" | "vsr_last_backup_timestamp_seconds" => {
-            Some(MetricKind::Gauge)
-        }
+        "vsr_archive_requests_total" | "vsr_gateway_requests_total" => Some(MetricKind::Counter),
+        "vsr_archive_damaged"
+        | "vsr_archive_failing"
+        | "vsr_archive_lag_seconds"
+        | "vsr_archive_proof_timestamp_seconds"
+        | "vsr_archive_restorable_timestamp_seconds"
+        | "vsr_gateway_tokens_stale"
+        | "vsr_learners"
+        | "vsr_last_backup_timestamp_seconds" => Some(MetricKind::Gauge),
         _ => metrics().find(|metric| metric.name == name).map(|metric| metric.kind),
     }
 }

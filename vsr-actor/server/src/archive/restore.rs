@@ -1,0 +1,99 @@
+//! The part of `restore` that reads an archive.
+
+use super::{LineChoice, Source, moment::parse_cut, source::Opened};
+use crate::{
+    machine::App,
+    offline::OfflineError,
+    settings::{OptionsError, restore_memory_budget},
+};
+use std::{error::Error, fmt, path::Path};
+use vsr_actor::{
+    FileLog, ReplicaError, ReplicaId,
+    archive::{Catalog, Cut, Restore},
+    vsr_core::{ClusterId, Record},
+};
+
+/// The flags of `restore` that only an archive has.
+#[derive(Clone, Debug, Default, PartialEq, clap::Args)]
+#[command(about = None, long_about = None)]
+pub(crate) struct ArchiveRestore {
+    /// The last operation to restore from an archive: its number, or a time with a zone, such as
+    /// 2027-01-04T14:02:00Z. Default: the end of the archive.
+    #[arg(long, value_name = "TIME|OP", value_parser = parse_cut)]
+    until: Option<Cut>,
+    #[command(flatten)]
+    line: LineChoice,
+    #[command(flatten)]
+    source: Source,
+}
+
+/// A restore whose cut the archive reaches.
+pub(crate) struct Prepared {
+    opened: Opened,
+    catalog: Catalog,
+    cut: Cut,
+}
+
+impl ArchiveRestore {
+    /// Returns whether a flag was given that makes no sense for a backup.
+    pub(crate) fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
+
+    pub(crate) async fn prepare(self, app: &App, from: &Path) -> Result<Prepared, OfflineError> {
+        let opened = self.source.open(Some(from.into()), &app.program).await.map_err(offline)?;
+        let catalog = opened.catalog(self.line).await.map_err(offline)?;
+        let cut = catalog.resolve(self.until).map_err(|error| offline(error.into()))?;
+        Ok(Prepared { opened, catalog, cut })
+    }
+}
+
+impl Prepared {
+    pub(crate) fn print(&self, text: &str) {
+        self.opened.meter.suspend(|| crate::program::print(text));
+    }
+
+    /// `cluster` chooses the new cluster id, given the original one.
+    pub(crate) async fn run(
+        self,
+        app: &App,
+        log: &FileLog,
+        replica: ReplicaId,
+        cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
+    ) -> Result<Record, ReplicaError> {
+        let restore = Restore {
+            archive: &self.opened.archive,
+            catalog: &self.catalog,
+            cut: self.cut,
+            log,
+            replica,
+            cluster,
+            memory_bytes: restore_memory_budget(&app.config),
+        };
+        app.machine.restore_archive(restore).await
+    }
+
+    /// Returns the flags with which `archive effects` lists what the new group does not know.
+    pub(crate) fn flags_of_effects(&self) -> String {
+        let after = match self.cut {
+            Cut::Op(op) => op.to_string(),
+            time @ Cut::Time(_) => time.to_string(),
+        };
+        let from = self.opened.location.to_string().replace('\'', r"'\''");
+        format!("--from '{from}' --line {} --after {after}", self.catalog.line)
+    }
+}
+
+impl fmt::Display for Prepared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {} of {}, up to {}", self.catalog.line, self.opened.location, self.cut)
+    }
+}
+
+/// Keeps a mistake in the settings apart, because it has its own exit code.
+fn offline(error: Box<dyn Error>) -> OfflineError {
+    match error.downcast::<OptionsError>() {
+        Ok(mistake) => OfflineError::Options(*mistake),
+        Err(other) => OfflineError::Archive { reason: other.to_string() },
+    }
+}
