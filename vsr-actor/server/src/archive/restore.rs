@@ -1,6 +1,10 @@
 //! The part of `restore` that reads an archive.
 
-use super::{LineChoice, Source, moment::parse_cut, source::Opened};
+use super::{
+    LineChoice, Source,
+    moment::parse_cut,
+    source::{Opened, quoted},
+};
 use crate::{
     machine::App,
     offline::OfflineError,
@@ -8,7 +12,7 @@ use crate::{
 };
 use std::{error::Error, fmt, path::Path};
 use vsr_actor::{
-    FileLog, ReplicaError, ReplicaId,
+    ErrorChain, FileLog, ReplicaError, ReplicaId,
     archive::{Catalog, Cut, Restore},
     vsr_core::{ClusterId, Record},
 };
@@ -32,6 +36,8 @@ pub(crate) struct Prepared {
     opened: Opened,
     catalog: Catalog,
     cut: Cut,
+    /// The flags with which another command finds the keys.
+    source_flags: String,
 }
 
 impl ArchiveRestore {
@@ -41,10 +47,11 @@ impl ArchiveRestore {
     }
 
     pub(crate) async fn prepare(self, app: &App, from: &Path) -> Result<Prepared, OfflineError> {
+        let source_flags = self.source.flags();
         let opened = self.source.open(Some(from.into()), &app.program).await.map_err(offline)?;
         let catalog = opened.catalog(self.line).await.map_err(offline)?;
         let cut = catalog.resolve(self.until).map_err(|error| offline(error.into()))?;
-        Ok(Prepared { opened, catalog, cut })
+        Ok(Prepared { opened, catalog, cut, source_flags })
     }
 }
 
@@ -60,7 +67,7 @@ impl Prepared {
         log: &FileLog,
         replica: ReplicaId,
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
-    ) -> Result<Record, ReplicaError> {
+    ) -> Result<Record, OfflineError> {
         let restore = Restore {
             archive: &self.opened.archive,
             catalog: &self.catalog,
@@ -70,7 +77,13 @@ impl Prepared {
             cluster,
             memory_bytes: restore_memory_budget(&app.config),
         };
-        app.machine.restore_archive(restore).await
+        app.machine.restore_archive(restore).await.map_err(|error| match error {
+            // Such an error is about the archive, and says so itself.
+            ReplicaError::Storage(error) => {
+                OfflineError::Archive { reason: ErrorChain(&error).to_string() }
+            }
+            other => other.into(),
+        })
     }
 
     /// Returns the flags with which `archive effects` lists what the new group does not know.
@@ -79,8 +92,12 @@ impl Prepared {
             Cut::Op(op) => op.to_string(),
             time @ Cut::Time(_) => time.to_string(),
         };
-        let from = self.opened.location.to_string().replace('\'', r"'\''");
-        format!("--from '{from}' --line {} --after {after}", self.catalog.line)
+        let Self { opened, catalog, source_flags, .. } = self;
+        format!(
+            "--from {}{source_flags} --line {} --after {after}",
+            quoted(&opened.location),
+            catalog.line
+        )
     }
 }
 

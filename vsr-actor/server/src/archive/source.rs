@@ -37,6 +37,15 @@ pub(crate) struct Opened {
 }
 
 impl Source {
+    /// Returns the flags as they were given, each after a space.
+    pub(super) fn flags(&self) -> String {
+        let flags = [("config", &self.config), ("archive-key-file", &self.archive_key_file)];
+        let show = |(name, path): (_, &Option<PathBuf>)| {
+            Some(format!(" --{name} {}", quoted(&path.as_ref()?.display())))
+        };
+        flags.into_iter().filter_map(show).collect()
+    }
+
     /// `from` overrides the setting `archive`.
     pub(crate) async fn open(
         self,
@@ -105,4 +114,9 @@ impl Opened {
         }
         Ok(catalogs.swap_remove(0))
     }
+}
+
+/// Returns a word for a shell.
+pub(super) fn quoted(text: &dyn std::fmt::Display) -> String {
+    format!("'{}'", text.to_string().replace('\'', r"'\''"))
 }

@@ -42,7 +42,11 @@ pub(crate) async fn restore(
     let effects = format!("archive effects {}", prepared.flags_of_effects());
     let record =
         prepared.run(app, &group.log, peer.id, &|original| group.cluster(original)).await?;
+
     let mut steps = group.next_steps(app, &record);
+    steps += &app.program.message(
+        "\nThe new group may have the same --archive, in which it begins a line of its own.",
+    );
     if app.program.actors.is_some() {
         steps += &app.program.message(&format!("\n`{effects}` lists the effects to compare."));
     }

@@ -5,12 +5,18 @@ use crate::{
     actors::{json, table},
     archive::moment::exact,
 };
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use std::{
+    mem,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 use vsr_actor::{
-    actors::inquiry::{History, Revision},
+    actors::{
+        inquiry::{History, Revision},
+        workflows::WorkflowInfo,
+    },
     archive::{Archive, Catalog, Cut, Range, scan},
 };
 
@@ -25,8 +31,18 @@ pub(super) async fn print(
     let report = {
         let has_existed = has_existed.clone();
         let output = output.clone();
-        move |revision: Revision| {
+        let mut last_summary = None;
+        move |mut revision: Revision| {
             has_existed.fetch_or(revision.state.is_some(), Relaxed);
+
+            // Most versions of a workflow differ only in its journal, and its messages are the library's own.
+            let summary = revision.workflow.as_ref().map(summary);
+            if summary.is_some() {
+                revision.message = None;
+            }
+            if mem::replace(&mut last_summary, summary.clone()) == summary && summary.is_some() {
+                return;
+            }
             output.row(&if output.is_json { as_json(&revision) } else { as_text(&revision) });
         }
     };
@@ -77,9 +93,26 @@ fn start_in(range: Range, since: Option<Cut>) -> Cut {
     }
 }
 
+fn state_of(revision: &Revision) -> Option<String> {
+    revision.workflow.as_ref().map(summary).or_else(|| revision.state.as_ref().map(json::value))
+}
+
+fn summary(workflow: &WorkflowInfo) -> String {
+    let error = workflow.error.as_ref().map(ToString::to_string);
+    let fields = [
+        ("status", Some(json::string(&workflow.status.to_string()))),
+        ("state", workflow.state.as_ref().filter(|state| !state.is_empty()).map(json::value)),
+        ("output", workflow.output.as_ref().map(json::value)),
+        ("reason", workflow.stuck.as_ref().or(error.as_ref()).map(|reason| json::string(reason))),
+    ];
+    let known: Vec<_> =
+        fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+    json::object(&known)
+}
+
 fn as_text(revision: &Revision) -> String {
     let absent = if revision.is_start { "does not exist" } else { "deleted" };
-    let state = revision.state.as_ref().map_or_else(|| absent.into(), json::value);
+    let state = state_of(revision).unwrap_or_else(|| absent.into());
     let mut text = format!("{:>9}  {}  {state}", revision.op, exact(revision.time));
 
     if revision.is_start {
@@ -103,7 +136,7 @@ fn as_json(revision: &Revision) -> String {
         ("time", json::string(&exact(revision.time))),
         ("is_start", revision.is_start.to_string()),
         ("exists", revision.state.is_some().to_string()),
-        ("state", table::or_null(revision.state.as_ref().map(json::value))),
+        ("state", table::or_null(state_of(revision))),
         ("message", table::or_null(revision.message.as_ref().map(json::value))),
         ("sender", table::or_null(revision.sender.as_ref().map(table::id_object))),
         ("idempotency_key", table::or_null(revision.idempotency_key.as_deref().map(json::string))),

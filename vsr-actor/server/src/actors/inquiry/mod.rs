@@ -20,7 +20,7 @@ pub(crate) enum Inquiry {
     /// Prints each version of one actor, with its operation and its time.
     ///
     /// A queued message appears with its sender. A call shows only its idempotency key, because the log has results
-    /// and not requests.
+    /// and not requests. A workflow shows its status and its state.
     History {
         /// The name of the actor's type.
         #[arg(value_name = "TYPE")]

@@ -6,6 +6,7 @@ use crate::{
     actors::{
         model::{ActorId, Encoded},
         state::{Envelope, idempotency::unscoped, patch, record::ActorRecord},
+        workflow_data::status::WorkflowInfo,
     },
     archive::{Base, Cut, Scanner},
 };
@@ -15,7 +16,7 @@ use std::{fmt, io::Read};
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Revision {
-    /// A restore to this operation has this version.
+    /// The operation that has made it, which may make several.
     pub op: u64,
     /// The time of that operation, in nanoseconds since the Unix epoch.
     pub time: u64,
@@ -23,6 +24,8 @@ pub struct Revision {
     pub is_start: bool,
     /// `None` if the actor does not exist.
     pub state: Option<Encoded>,
+    /// What that state says, if the actor is a workflow.
+    pub workflow: Option<WorkflowInfo>,
     /// The message that has caused it, if that was queued. The log does not have the message of a call.
     pub message: Option<Encoded>,
     /// The sender of that message.
@@ -67,8 +70,17 @@ impl History {
     pub fn finish(&mut self) -> Result<(), String> {
         let Some((op, time)) = self.start.take() else { return Ok(()) };
         let first = revision(op, time, state_in(self.record.as_ref())?);
-        (self.report)(Revision { is_start: true, ..first });
+        self.emit(Revision { is_start: true, ..first });
         Ok(())
+    }
+
+    fn emit(&mut self, mut revision: Revision) {
+        if self.follower.head.workflows.contains_key(&self.actor.type_name) {
+            let stored = revision.state.as_ref().and_then(|state| state.decode().ok());
+            revision.workflow =
+                stored.and_then(|stored| WorkflowInfo::of(&self.actor.key, &stored));
+        }
+        (self.report)(revision);
     }
 }
 
@@ -116,7 +128,7 @@ impl Scanner for History {
         })?;
 
         if self.start.is_none() {
-            revisions.into_iter().for_each(&mut self.report);
+            revisions.into_iter().for_each(|revision| self.emit(revision));
         }
         Ok(())
     }
@@ -134,6 +146,7 @@ fn revision(op: u64, time: u64, state: Option<Encoded>) -> Revision {
         time,
         is_start: false,
         state,
+        workflow: None,
         message: None,
         sender: None,
         idempotency_key: None,
