@@ -17,7 +17,7 @@ fn this(wrapper: &[&str], arguments: &[String]) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Runs a hidden subcommand, which prints its figures as one line of JSON.
+/// Runs a hidden subcommand, which prints its figures as JSON in its last line.
 pub(crate) fn figures(arguments: &[String]) -> Result<Figures, String> {
     figures_under(&[], arguments)
 }
@@ -41,7 +41,8 @@ fn figures_from(mut command: Command, arguments: &[String]) -> Result<Figures, S
     if !output.status.success() {
         return Err(format!("{} failed: {}", arguments.join(" "), output.status));
     }
-    serde_json::from_slice(&output.stdout)
+    let last_line = output.stdout.trim_ascii_end().rsplit(|byte| *byte == b'\n').next();
+    serde_json::from_slice(last_line.unwrap_or_default())
         .map_err(|error| format!("{} printed no figures: {error}", arguments.join(" ")))
 }
 

@@ -3,7 +3,10 @@
 //! The primary's process starts the others and talks to them in lines over stdin and stdout. A backup exits
 //! when its stdin is closed, so it cannot outlive the primary.
 
-use crate::rounds::current_binary;
+use crate::{
+    archiving::{ARCHIVED, ARCHIVED_FIRST, Archiving, archive_in, writer_config},
+    rounds::current_binary,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     error::Error,
@@ -18,6 +21,7 @@ use vsr_actor::{
     Appended, ClientListener, ClientPort, ClientSecurity, FileLog, Handle, LogStorage, Persisted,
     ReplicaBuilder, ReplicaId, Stage, StateMachine, StaticAddresses, StorageError, Tcp, TcpConfig,
     ViewNumber,
+    archive::Writer,
     vsr_core::{self, Restored},
 };
 
@@ -173,6 +177,7 @@ impl Listeners {
 /// A running replica with its listeners.
 pub struct Replica<M: StateMachine> {
     pub handle: Handle<M>,
+    pub archiving: Option<Archiving>,
     first_view: ViewNumber,
     _tcp: Tcp,
     _port: ClientListener,
@@ -194,7 +199,7 @@ impl<M: StateMachine + Default> Replica<M> {
         } else {
             replica.storage(log)
         };
-        let handle = tcp.start(replica).await?;
+        let (handle, archiving) = start_with_archive(replica, &tcp, directory).await?;
         let port = ClientPort::new(&handle)
             .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
             .listen_on(listeners.clients, ClientSecurity::none())?;
@@ -211,7 +216,13 @@ impl<M: StateMachine + Default> Replica<M> {
         timeout(READY_TIMEOUT, ready)
             .await
             .map_err(|_| format!("{id} is not ready after {READY_TIMEOUT:?}"))?;
-        Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp, _port: port })
+        Ok(Self {
+            first_view: handle.status().protocol.view,
+            handle,
+            archiving,
+            _tcp: tcp,
+            _port: port,
+        })
     }
 
     /// Returns the number of views since the replica became ready.
@@ -219,6 +230,24 @@ impl<M: StateMachine + Default> Replica<M> {
     pub fn view_changes(&self) -> u64 {
         self.handle.status().protocol.view.0 - self.first_view.0
     }
+}
+
+/// Starts a replica, with an archive if the name of the group's directory asks for one.
+async fn start_with_archive<M: StateMachine>(
+    replica: ReplicaBuilder<M>,
+    tcp: &Tcp,
+    directory: &Path,
+) -> Fallible<(Handle<M>, Option<Archiving>)> {
+    let holds_effects = directory.ends_with(ARCHIVED_FIRST);
+    if !holds_effects && !directory.ends_with(ARCHIVED) {
+        return Ok((tcp.start(replica).await?, None));
+    }
+
+    let archive = archive_in(&directory.join("archive"));
+    let writer = Writer::new(archive.clone(), writer_config(holds_effects));
+    let handle = tcp.start(writer.attach(replica)).await?;
+    let archiving = Archiving::start(archive, writer, &handle)?;
+    Ok((handle, Some(archiving)))
 }
 
 /// Returns the storage of a replica.

@@ -1,5 +1,6 @@
 //! The benchmarks of the library, and the code that the two binaries of this package share.
 
+pub mod archiving;
 pub mod callers;
 pub mod deployed;
 pub mod deployment;

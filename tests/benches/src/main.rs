@@ -98,6 +98,11 @@ enum Command {
     Ageing(actors::ageing::Options),
     /// The memory that it takes to verify a backup of 4 GB. It needs about 10 GB of disk.
     Verify(actors::verify::Options),
+    /// The time and the memory of a restore from an archive of 200 MB and of 2 GB. It needs `prlimit`, and about 15 GB of disk.
+    Restore(actors::restore::Options),
+    /// The measured process of `restore`.
+    #[command(hide = true)]
+    RestoreOnce(actors::restore::Once),
     /// The measured process of `verify`.
     #[command(hide = true)]
     VerifyOnce(actors::verify::Once),
@@ -199,6 +204,12 @@ fn main() -> ExitCode {
         }
         Command::Verify(options) => {
             actors::verify::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Restore(options) => {
+            actors::restore::run(&options).map_err(|error| error.to_string())
+        }
+        Command::RestoreOnce(options) => {
+            actors::restore::once(&options).map_err(|error| error.to_string())
         }
         Command::VerifyOnce(options) => {
             actors::verify::once(&options).map_err(|error| error.to_string())

@@ -19,6 +19,7 @@ pub(crate) mod once;
 mod replicas;
 mod report;
 mod restate;
+pub(crate) mod restore;
 pub(crate) mod rewrite;
 pub(crate) mod stuck;
 pub(crate) mod transactions;
@@ -31,7 +32,10 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
-use vsr_benches::results::{Machine, Measured, Results};
+use vsr_benches::{
+    archiving::{ARCHIVED, ARCHIVED_FIRST},
+    results::{Machine, Measured, Results},
+};
 
 pub(crate) use backup::{Backup, backup};
 
@@ -53,6 +57,8 @@ enum Mode {
     /// Effects from their call to the start of their attempt: for many callers, for one, and while 100 000 effects of
     /// another type keep failing.
     Effects,
+    /// Transfers with and without an archive, and effects and workflows with and without waiting for it.
+    Archive,
     /// Calls and transfers against Restate, if it is installed. It runs in a network namespace with only
     /// loopback, which needs `unshare` and `ip`.
     Restate,
@@ -126,6 +132,8 @@ struct Case {
     subject: Subject,
     accounts: u64,
     watchers: u64,
+    /// The name of the group's directory, which selects its archive.
+    place: &'static str,
     /// The binary that measures it, if that is not the current one.
     program: Option<PathBuf>,
 }
@@ -140,6 +148,7 @@ impl Mode {
             Self::Timers => "timers",
             Self::Watchers => "watchers",
             Self::Effects => "effects",
+            Self::Archive => "archive",
             Self::Restate => "restate",
         }
     }
@@ -153,6 +162,7 @@ impl Options {
             subject,
             accounts: self.accounts,
             watchers: 0,
+            place: "",
             program: None,
         };
         let large = |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
@@ -218,6 +228,22 @@ impl Options {
                     ],
                 )
             }
+            Mode::Archive => {
+                let placed = |name, subject, place| Case { place, ..case(name, subject) };
+                let cases = vec![
+                    transfers,
+                    placed("actor transfers with an archive", Subject::Transfers, ARCHIVED),
+                    placed("effects of one caller", Subject::OneEffect, ARCHIVED),
+                    placed("effects of one caller that wait", Subject::OneEffect, ARCHIVED_FIRST),
+                    placed("workflows of three steps", Subject::Workflows, ARCHIVED),
+                    placed(
+                        "workflows of three steps that wait",
+                        Subject::Workflows,
+                        ARCHIVED_FIRST,
+                    ),
+                ];
+                (self.rounds, cases)
+            }
             Mode::Restate => {
                 let their_calls = case("Restate calls", Subject::RestateCalls);
                 let their_transfers = case("Restate transfers", Subject::RestateTransfers);
@@ -252,8 +278,9 @@ impl Options {
             ("seconds", seconds.to_string()),
         ];
         let directory = self.places.disk.fresh()?;
+        let place = directory.path().join(case.place);
         let mut arguments =
-            vec!["actors-once".to_owned(), format!("--directory={}", directory.path().display())];
+            vec!["actors-once".to_owned(), format!("--directory={}", place.display())];
         arguments.extend(parameters.iter().map(|(name, value)| format!("--{name}={value}")));
         let figures = match &case.program {
             Some(program) => child::figures_of(program, &arguments)?,
@@ -279,7 +306,7 @@ fn knows(program: &Path, subject: Subject) -> bool {
 
 /// Returns the case of the other build that corresponds to one of this build.
 fn counterpart_in<'a>(others: &'a [Case], case: &Case) -> Option<&'a Case> {
-    let key = |case: &Case| (case.subject, case.accounts, case.watchers);
+    let key = |case: &Case| (case.subject, case.accounts, case.watchers, case.place);
     others.iter().find(|other| key(other) == key(case))
 }
 

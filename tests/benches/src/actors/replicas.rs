@@ -79,11 +79,15 @@ impl<M: WithTotals> Replicas<M> {
         }
     }
 
-    /// Checks that every replica has the expected totals. All calls must have been answered.
+    /// Checks that every replica has the expected totals, and an archive all operations. All calls must have been answered.
     pub(super) async fn check(&mut self, expected: Totals) -> Fallible<()> {
         // A linearizable read first, because this replica may no longer be the primary.
         self.client().read_linearizable(|_| ()).await?;
         let op = sample(&self.0.primary)?.applied;
+        if let Some(archiving) = &self.0.primary.archiving {
+            archiving.reach(op).await?;
+        }
+
         let first = totals(&self.0.primary, op).await?;
         let [second, third] = self.ask(&Question::Totals(op))?;
         let all = [first, second, third];

@@ -124,6 +124,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
             }
         }
         (Mode::Effects, [effects, _, outage]) => ratio(outage, effects, "target at least 0.8"),
+        (Mode::Archive, [without, with, ..]) => ratio(with, without, "target at least 0.9"),
         (Mode::Restate, [their_calls, calls, their_transfers, transfers, transactions]) => {
             ratio(calls, their_calls, "");
             ratio(transfers, their_transfers, "");

@@ -18,7 +18,7 @@ use vsr_actor::{
 use vsr_benches::{deployment::Fallible, results::Machine};
 
 /// Calls wait for merges while the state is written as fast as possible.
-const DEADLINE: Duration = Duration::from_secs(600);
+pub(super) const DEADLINE: Duration = Duration::from_secs(600);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -38,7 +38,7 @@ pub(crate) struct Once {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Note(String);
+pub(super) struct Note(pub(super) String);
 
 impl Actor for Note {
     const NAME: &str = "note";

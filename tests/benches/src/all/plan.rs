@@ -171,6 +171,20 @@ pub(super) const BENCHES: &[Bench] = &[
         tables: &[],
     },
     Bench {
+        name: "archive",
+        command: "actors --modes archive",
+        size: "--rounds 5 --seconds 12",
+        quick_size: "--rounds 1 --seconds 0.5 --accounts 1000",
+        tables: &[CALLS],
+    },
+    Bench {
+        name: "restore",
+        command: "restore",
+        size: "--megabytes 200,2000",
+        quick_size: "--megabytes 4",
+        tables: &[],
+    },
+    Bench {
         name: "gateway-limits",
         command: "gateway-limits",
         size: "--seconds 2 --phases texts,values,text-states,unread-texts",
