@@ -603,3 +603,172 @@ tests:
         eval_time: 27h30m
         exp_samples:
           - { labels: '{alertname="VsrBackupOld"}', value: 1 }
+
+  - name: the archive falls behind, and a restarted replica becomes the primary meanwhile
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x6 0x13 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="a", replica="0"}', values: 0x4 70+60x6 5x8 }
+      - { series: 'vsr_archive_failing{job="shop", instance="a", replica="0"}', values: 0x20 }
+      - { series: 'vsr_up{job="shop", instance="b", replica="1", group="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", replica="1", cluster="1"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", replica="1", group="0"}', values: 0x7 1x12 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="b", replica="1"}', values: 8x4 78 138 0 20+60x3 1x8 }
+      - { series: 'vsr_archive_failing{job="shop", instance="b", replica="1"}', values: 0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveBehind", job="shop", cluster="1"}', value: 1 }
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveBehind", job="shop", cluster="1"}', value: 1 }
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: []
+
+  - name: a short delay of the archive is no alert, and wrong credentials at a backup replica are only a warning
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x20 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="a", replica="0"}', values: 1x4 90 1x14 }
+      - { series: 'vsr_archive_failing{job="shop", instance="a", replica="0"}', values: 0x4 1 0x14 }
+      - { series: 'vsr_up{job="shop", instance="b", replica="1", group="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", replica="1", cluster="1"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", replica="1", group="0"}', values: 0x20 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="b", replica="1"}', values: 0+60x20 }
+      - { series: 'vsr_archive_failing{job="shop", instance="b", replica="1"}', values: 1x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 8m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveFailing", job="shop", instance="b"}', value: 1 }
+
+  - name: a primary lacks the setting of the archive, and so does a whole other cluster
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x30 }
+      - { series: 'vsr_up{job="shop", instance="b", replica="1", group="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", replica="1", cluster="1"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", replica="1", group="0"}', values: 0x30 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="b", replica="1"}', values: 8x14 70+60x15 }
+      - { series: 'vsr_archive_failing{job="shop", instance="b", replica="1"}', values: 0x30 }
+      - { series: 'vsr_up{job="shop", instance="d", replica="0", group="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="d", replica="0", cluster="2"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="d", replica="0", group="0"}', values: 1x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveFailing", job="shop", instance="a"}', value: 1 }
+      - expr: *firing
+        eval_time: 19m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveFailing", job="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="VsrArchiveBehind", job="shop", cluster="1"}', value: 1 }
+
+  - name: a proof finds damage in the archive
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x10 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x10 }
+      - { series: 'vsr_archive_damaged{job="shop", instance="a", replica="0"}', values: 0x4 1x5 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveDamaged", job="shop", instance="a"}', value: 1 }
+
+  - name: an idle archive replaces backups, and only one replica knows its last proof, of the first hour
+    interval: 4m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x780 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x780 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x780 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="a", replica="0"}', values: 0x780 }
+      - { series: 'vsr_archive_failing{job="shop", instance="a", replica="0"}', values: 0x780 }
+      - { series: 'vsr_archive_restorable_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 60x780 }
+      - { series: 'vsr_archive_proof_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 0x14 3600x765 }
+      - { series: 'vsr_up{job="shop", instance="b", replica="1", group="0"}', values: 1x780 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", replica="1", cluster="1"}', values: 1x780 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", replica="1", group="0"}', values: 0x780 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="b", replica="1"}', values: 0x780 }
+      - { series: 'vsr_archive_failing{job="shop", instance="b", replica="1"}', values: 0x780 }
+      - { series: 'vsr_archive_restorable_timestamp_seconds{job="shop", instance="b", replica="1"}', values: 60x780 }
+      - { series: 'vsr_archive_proof_timestamp_seconds{job="shop", instance="b", replica="1"}', values: 0x780 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 28h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 49h30m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 50h30m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveUnproved", job="shop", cluster="1"}', value: 1 }
+
+  - name: a busy archive replaces backups until 26 hours after its end
+    interval: 4m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x440 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x440 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x440 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="a", replica="0"}', values: 1x29 240+240x410 }
+      - { series: 'vsr_archive_failing{job="shop", instance="a", replica="0"}', values: 0x440 }
+      - { series: 'vsr_archive_restorable_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 0+240x29 7200x410 }
+      - { series: 'vsr_archive_proof_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 60x440 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 27h30m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveBehind", job="shop", cluster="1"}', value: 1 }
+      - expr: *firing
+        eval_time: 28h30m
+        exp_samples:
+          - { labels: '{alertname="VsrArchiveBehind", job="shop", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrBackupOld", job="shop", cluster="1"}', value: 1 }
+
+  - name: an archive that has nothing replaces no backup
+    interval: 4m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x420 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x420 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", replica="0", group="0"}', values: 1x420 }
+      - { series: 'vsr_archive_lag_seconds{job="shop", instance="a", replica="0"}', values: 0x420 }
+      - { series: 'vsr_archive_failing{job="shop", instance="a", replica="0"}', values: 0x420 }
+      - { series: 'vsr_archive_restorable_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 0x420 }
+      - { series: 'vsr_archive_proof_timestamp_seconds{job="shop", instance="a", replica="0"}', values: 0x420 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 27h
+        exp_samples:
+          - { labels: '{alertname="VsrBackupOld", job="shop", cluster="1"}', value: 1 }

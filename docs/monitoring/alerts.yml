@@ -57,21 +57,75 @@ groups:
           summary: Cluster {{ $labels.cluster }} has learners that were not promoted
           description: A learner does not vote, so the group survives fewer failures than it seems. Run `members promote`.
 
+      # The primary's lag counts, because a backup replica learns of its writes only within 10 s. The second line is
+      # for a group without a primary, or whose primary lacks the setting.
+      - record: vsr:archive_lag
+        expr: >
+          max by (job, cluster) ((vsr_archive_lag_seconds and on (job, instance) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster)
+          or min by (job, cluster) (vsr_archive_lag_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster)
+
+      - record: vsr:archive_end
+        expr: max by (job, cluster) (vsr_archive_restorable_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+
+      # The last operation of an idle group is old, although its archive is current.
+      - record: vsr:archived_until
+        expr: (time() + (vsr:archive_lag == 0) and vsr:archive_end) or vsr:archive_end
+
+      # A replica that has restarted counts its lag from 0 again. The range bridges that, if it becomes the primary.
+      - alert: VsrArchiveBehind
+        expr: max_over_time(vsr:archive_lag[2m]) > 60
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: The archive of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
+          description: A disaster would lose the writes of that time. With archive-before-effects, effects and steps wait. The primary's log and /status give the cause.
+
+      # The second part finds a replica without the setting, in a cluster that has an archive.
+      - alert: VsrArchiveFailing
+        expr: >
+          vsr_archive_failing == 1
+          or (group by (job, instance, replica) (vsr_up == 1) unless on (job, instance) vsr_archive_failing)
+          and on (job, instance) (vsr:instance_cluster and on (job, cluster) vsr:archive_lag)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Replica {{ $labels.replica }} cannot write the archive
+          description: Its log and /status give the cause, such as wrong credentials. If /status shows no archive, the replica lacks the setting.
+
+      # The gauge is 0 before the first proof, which follows the first base.
+      - alert: VsrArchiveUnproved
+        expr: >
+          time() - max by (job, cluster) (vsr_archive_proof_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster) > 2 * 86400
+          and vsr:archive_end
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The archive of cluster {{ $labels.cluster }} has not been read back for two days
+          description: A restore may fail, and nothing is pruned. Run `archive verify`, and read the primary's log.
+
+      - alert: VsrArchiveDamaged
+        expr: vsr_archive_damaged == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Replica {{ $labels.replica }} has found a damaged or missing object in the archive
+          description: Some moments cannot be restored. The command `archive verify` names the objects. Check that no lifecycle rule or script deletes them.
+
       # A restarted server has forgotten its last backup, so Prometheus remembers it.
       - record: vsr:last_backup
         expr: max by (job, cluster) (vsr_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster)
 
-      # A new cluster has the same time for its first backup.
+      # A new cluster has the same time for its first backup. An archive counts as a backup.
       - alert: VsrBackupOld
         expr: >
           group by (job, cluster) (vsr:instance_cluster)
           and group by (job, cluster) (last_over_time(vsr:instance_cluster[1d] offset 26h))
           unless time() - max_over_time(vsr:last_backup[26h]) < 26 * 3600
+          unless time() - max_over_time(vsr:archived_until[26h]) < 26 * 3600
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Cluster {{ $labels.cluster }} has had no backup file written for 26 hours
-          description: Read the output of the backup job. A disaster would lose everything since the last backup.
+          summary: Cluster {{ $labels.cluster }} has had neither a current archive nor a backup file for 26 hours
+          description: A disaster would lose everything since then. Set up or repair the archive, or read the output of the backup job.
 
       - alert: VsrWorkflowsFail
         expr: >
@@ -169,7 +223,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} has lost too many logs to continue
-          description: Force a survivor or restore a backup, as described in docs/recovery.md.
+          description: Force a survivor, or restore the archive or a backup, as described in docs/recovery.md.
 
       - alert: VsrReplicasRefuseEachOther
         expr: increase(vsr_transport_refusals_total[10m]) > 0
@@ -347,7 +401,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} holds its sagas after a restore or a force
-          description: Redeliver the webhooks since the backup, run `workflows question` for each workflow that a provider has heard from, and then `workflows release`.
+          description: Redeliver the lost webhooks, run `workflows question` for each workflow that a provider has heard from, and then `workflows release`.
 
       - alert: VsrCodePaused
         expr: max by (job, cluster, group, type) ((vsr_actor_pauses and ignoring (type) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
