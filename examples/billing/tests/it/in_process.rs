@@ -8,7 +8,7 @@ use axum::{Router, routing};
 use std::{future::pending, process::ExitCode, sync::Arc, thread, time::Duration};
 use tokio::{net::TcpListener, task::spawn_blocking};
 use vsr_server::{Program, ServeError, prelude::*, settings::Layer};
-use vsr_test_support::{Directory, Ports, get};
+use vsr_test_support::{Directory, Ports, get, until};
 
 fn app() -> Arc<App> {
     Arc::new(App { sender: String::new() })
@@ -136,4 +136,70 @@ async fn wrong_flags_and_commands_are_errors_and_do_not_end_the_process() {
         assert_eq!(error.exit_code(), ExitCode::from(2));
     }
     assert_eq!(server().run_command(["backup"]).await, ExitCode::from(2));
+}
+
+#[tokio::test]
+async fn an_embedded_replica_writes_an_archive_that_its_commands_restore() {
+    let directory = Directory::default();
+    let ports = [Ports::free()];
+    let archive = directory.join("archive");
+    let replica =
+        server().spawn(flags(0, &ports, &directory).set("archive", &archive)).await.unwrap();
+    replica.system().actor::<Customer>("ada").invoke(TopUp { cents: 5 }).await.unwrap().unwrap();
+
+    let admin = replica.admin();
+    let has_base = move || {
+        let status = body(get(admin, "/status"))?;
+        if status.contains(r#""restorable_until": ""#) { Ok(()) } else { Err(status) }
+    };
+    spawn_blocking(move || until(has_base)).await.unwrap();
+    replica.shutdown().await.unwrap();
+
+    let restored = Directory::default();
+    let new_ports = [Ports::free()];
+    let data = restored.join("0");
+    let words = [
+        "restore",
+        "--from",
+        archive.to_str().unwrap(),
+        "--data",
+        data.to_str().unwrap(),
+        "--peer",
+        &peers(&new_ports),
+    ];
+    assert_eq!(server().run_command(words).await, ExitCode::SUCCESS);
+
+    let replica = server().spawn(flags(0, &new_ports, &restored)).await.unwrap();
+    assert_eq!(replica.system().actor::<Customer>("ada").query(Balance).await, Ok(5));
+}
+
+/// The settings of an application that had this name first.
+#[derive(Default, Deserialize, clap::Args)]
+struct Invoices {
+    #[arg(long)]
+    archive: Option<String>,
+}
+
+impl Layer for Invoices {
+    fn over(self, lower: Self) -> Self {
+        Self { archive: self.archive.or(lower.archive) }
+    }
+}
+
+#[tokio::test]
+async fn an_applications_own_setting_named_archive_keeps_its_meaning() {
+    const URL: &str = "https://invoices.example";
+
+    let server = Server::<Billing>::with_effects_from("billing", |_: &Program, own: Invoices| {
+        assert_eq!(own.archive.as_deref(), Some(URL));
+        Ok(Billing::workflows(app()))
+    });
+    let directory = Directory::default();
+    let file = directory.write("replica.toml", format!("archive = '{URL}'"));
+    let flags = flags(0, &[Ports::free()], &directory);
+
+    for flags in [flags.clone().set("archive", URL), flags.set("config", file)] {
+        server.spawn(flags).await.unwrap().shutdown().await.unwrap();
+    }
+    assert!(!server.commands_help().contains("archive"));
 }

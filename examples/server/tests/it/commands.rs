@@ -192,9 +192,10 @@ fn bad_input(binary: Binary) {
     ] {
         site.fails(&line, code, message);
     }
-    for command in
-        ["", "dev", "serve", "members", "top", "backup", "verify", "restore", "inspect", "force"]
-    {
+    for command in [
+        "", "dev", "serve", "members", "top", "backup", "verify", "restore", "archive", "inspect",
+        "force",
+    ] {
         let help = site.ok(&format!("{command} --help"));
         assert!(!["vsr-kv", "Redis", "VSR."].iter().any(|word| help.contains(word)), "{help}");
     }

@@ -6,6 +6,7 @@
 mod account;
 mod actors;
 mod admin_port;
+mod archive;
 mod auto_replace;
 mod browser;
 mod client_port;

@@ -139,6 +139,13 @@ mod tests {
         }
     }
 
+    #[cfg(not(feature = "buckets"))]
+    #[test]
+    fn a_bucket_names_the_feature_that_it_needs() {
+        let error = parse("s3://shop/orders").unwrap().open().unwrap_err();
+        assert!(error.contains(r#"the feature "buckets""#), "{error}");
+    }
+
     #[test]
     fn dots_do_not_hide_that_a_directory_is_inside_another() {
         let is_inside = |path: &str| parse(path).unwrap().is_inside("new/data".as_ref());
