@@ -168,7 +168,7 @@ impl Chunk {
 pub struct Base {
     /// The last operation in its state.
     pub end: Point,
-    /// Random, because equal states may have different files.
+    /// Differs for each upload, because equal states may have different files. A later one has a higher id.
     pub id: u64,
     /// The active version of the state machine.
     pub version: u32,

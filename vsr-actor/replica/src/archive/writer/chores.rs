@@ -61,7 +61,7 @@ impl Chores {
         let reader = self.snapshot().await?;
         let base = Base {
             end: Point::of_snapshot(&reader.header),
-            id: entropy(),
+            id: base_id(self.member.replicated_time()),
             version,
             parts: reader.left().div_ceil(self.config.part_bytes) as u32,
             bytes: reader.left(),
@@ -180,6 +180,12 @@ impl Chores {
         }
         Ok(findings)
     }
+}
+
+/// The seconds come first. In an idle group, the replacement of a damaged base has the same operation, and only its id
+/// makes it the newest.
+fn base_id(time: u64) -> u64 {
+    Duration::from_nanos(time).as_secs() << 32 | entropy() >> 32
 }
 
 fn next_part(reader: &mut BackupReader, part_bytes: usize) -> io::Result<Vec<u8>> {
