@@ -173,7 +173,7 @@ impl Schedule {
         {
             Some(Need::RoutineBase)
         } else {
-            shipper.proved_at.is_none_or(is_old).then_some(Need::Proof)
+            (shipper.lacks_proof() || shipper.proved_at.is_some_and(is_old)).then_some(Need::Proof)
         }
     }
 

@@ -122,6 +122,11 @@ impl Shipper {
         self.picture.restorable().is_none_or(|end| end.op < self.first_missing())
     }
 
+    /// Returns whether no proof has followed the newest base. Its writer may have stopped in between.
+    pub(super) fn lacks_proof(&self) -> bool {
+        self.picture.newest_base().is_some_and(|base| self.proved_at < Some(base.end.time))
+    }
+
     /// Returns the operation before the first entry that this replica could add.
     fn first_missing(&self) -> u64 {
         // What precedes the oldest base was pruned, and must not come back.
@@ -132,7 +137,11 @@ impl Shipper {
     fn is_look_due(&self) -> bool {
         let extent = self.watch.tail.extent();
         let is_idle = extent.start == extent.end && (extent.end == 0 || !self.has_gap());
-        let interval = if is_idle { IDLE_INTERVAL } else { LOOK_INTERVAL };
+        let interval = match is_idle {
+            false => LOOK_INTERVAL,
+            true if self.lacks_proof() => SURVEY_INTERVAL,
+            true => IDLE_INTERVAL,
+        };
         self.looked_at.is_none_or(|at| at.elapsed() >= interval)
     }
 
