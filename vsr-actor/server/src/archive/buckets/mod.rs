@@ -9,6 +9,8 @@ mod http;
 mod location;
 mod provider;
 mod settings;
+#[cfg(test)]
+mod tests;
 mod variables;
 
 use self::{client::Client, failure::Failure, location::Location, variables::Environment};
