@@ -5,7 +5,7 @@ use crate::{
     process::{BANK, Binary, Ports, Process, SHOP, Site, TALLY, await_output},
 };
 use serde_json::{Value, json};
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, process::Command};
 use vsr_test_support::until;
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
@@ -241,6 +241,60 @@ fn a_restore_that_cannot_reach_its_cut_says_why_and_creates_no_group() {
     let before_damage =
         format!("--from archive --archive-key-file key --until {}", state["restorable_op"]);
     assert_eq!(site.add(&restored(&site, &before_damage, ""), 0), 5);
+}
+
+#[test]
+fn a_new_key_gets_a_base_and_the_old_key_keeps_the_older_part() {
+    let site = Site::new(TALLY);
+    let flags = "--archive archive --archive-key-file keys";
+    let list = || site.ok(&format!("archive list {flags}"));
+
+    site.directory.write("keys", format!("{KEY}\n{OTHER_KEY}\n"));
+    let replica = site.start_alone(flags).ready();
+    site.add(&replica, 5);
+    let before = archived(&replica)["restorable_op"].clone();
+    replica.stop();
+    assert!(list().contains("No object has key 2 of the key file"), "{}", list());
+
+    site.directory.write("keys", format!("{OTHER_KEY}\n{KEY}\n"));
+    let replica = site.start_alone(flags).ready();
+    site.add(&replica, 100);
+    await_output(&[&replica], "a base was archived");
+    replica.stop();
+    assert!(!list().contains("No object"), "{}", list());
+
+    site.directory.write("new-key", OTHER_KEY);
+    assert_eq!(site.add(&restored(&site, "--from archive --archive-key-file new-key", ""), 0), 105);
+    let older = format!("--from archive --archive-key-file keys --until {before}");
+    assert_eq!(site.add(&restored(&site, &older, ""), 0), 5);
+}
+
+/// The volume exists only for the replica, in a namespace of its own.
+#[test]
+#[ignore = "mounts a volume: see the part `disk` of .ci/release"]
+fn a_full_archive_says_what_to_do_and_stops_no_commit() {
+    let site = Site::new(TALLY);
+    let ports = site.ports[0];
+    fs::create_dir(site.directory.join("volume")).unwrap();
+
+    let script = format!(
+        "mount -t tmpfs -o size=64k none volume && head -c 65536 /dev/zero >volume/filler && \
+         exec \"$0\" serve --id 0 --data data --peer 0={} {} --archive volume/archive",
+        ports.peer_address(),
+        ports.flags()
+    );
+    let mut command = Command::new("unshare");
+    command
+        .args(["--map-root-user", "--mount", "sh", "-c", &script, TALLY.path])
+        .current_dir(&*site.directory);
+    let replica = site.spawn_command(command, ports).ready();
+
+    site.add(&replica, 5);
+    await_output(&[&replica], "Enlarge the archive's volume");
+    assert_eq!(site.add(&replica, 1), 6);
+
+    fs::remove_file(format!("/proc/{}/cwd/volume/filler", replica.process.child.id())).unwrap();
+    archived(&replica);
 }
 
 #[test]

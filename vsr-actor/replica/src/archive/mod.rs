@@ -28,7 +28,7 @@ pub use proof::verify;
 pub use pruning::forget;
 pub use replay::{Restore, Scanner, scan};
 pub use store::{Listed, PAGE_OBJECTS, Store};
-pub use writer::{Report, Watch, Writer, WriterConfig};
+pub use writer::{Report, Watch, Writer, WriterConfig, delay_of_effects};
 
 /// The parsers of objects, for fuzzing and for the simulator's checks.
 pub mod parsers {

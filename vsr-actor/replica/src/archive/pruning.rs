@@ -22,7 +22,10 @@ pub(super) async fn prune(archive: &Archive, line: Line, oldest: u64) -> Result<
     let bases = archive.bases(line).await?;
     for base in bases.iter().rev().filter(|base| base.end.time <= oldest) {
         let op = base.end.op + u64::from(Bug::PruneLastBase.is_planted());
-        let is_obsolete = |name: &str| op_in(name).is_some_and(|own| own < op);
+        // The chunk that ends at the base is obsolete too. An idle group would keep its erased data for ever.
+        let is_obsolete = |kind: &str, name: &str| {
+            op_in(name).is_some_and(|own| own < op || own == op && kind == LOG)
+        };
         if !has_any(archive, line, &is_obsolete).await? {
             break;
         }
@@ -30,7 +33,7 @@ pub(super) async fn prune(archive: &Archive, line: Line, oldest: u64) -> Result<
         match BaseReader::new(archive, line, *base).finish().await {
             Ok(_) => {
                 for kind in ORDER {
-                    delete_leading(archive, &line.folder(kind), &is_obsolete).await?;
+                    delete_leading(archive, line, kind, &is_obsolete).await?;
                 }
                 break;
             }
@@ -49,7 +52,7 @@ pub(super) async fn prune(archive: &Archive, line: Line, oldest: u64) -> Result<
 /// The store fails.
 pub async fn forget(archive: &Archive, line: Line) -> Result<()> {
     for kind in ORDER.into_iter().chain([PROOFS]) {
-        delete_leading(archive, &line.folder(kind), &|_| true).await?;
+        delete_leading(archive, line, kind, &|_, _| true).await?;
     }
 
     let prefix = format!("{line}-");
@@ -58,12 +61,13 @@ pub async fn forget(archive: &Archive, line: Line) -> Result<()> {
     delete_all(archive, MARKS, archive.parsed(MARKS, String::new(), own).await?).await
 }
 
-type Filter<'a> = dyn Fn(&str) -> bool + Sync + 'a;
+/// Takes the kind of an object, and its name.
+type Filter<'a> = dyn Fn(&str, &str) -> bool + Sync + 'a;
 
 async fn has_any(archive: &Archive, line: Line, is_obsolete: &Filter<'_>) -> Result<bool> {
     for kind in ORDER {
         let page = archive.page(&line.folder(kind), "").await?;
-        if page.iter().any(|listed| is_obsolete(&listed.name)) {
+        if page.iter().any(|listed| is_obsolete(kind, &listed.name)) {
             return Ok(true);
         }
     }
@@ -71,14 +75,20 @@ async fn has_any(archive: &Archive, line: Line, is_obsolete: &Filter<'_>) -> Res
 }
 
 /// Deletes the obsolete objects, which precede the others.
-async fn delete_leading(archive: &Archive, folder: &str, is_obsolete: &Filter<'_>) -> Result<()> {
+async fn delete_leading(
+    archive: &Archive,
+    line: Line,
+    kind: &str,
+    is_obsolete: &Filter<'_>,
+) -> Result<()> {
+    let folder = &line.folder(kind);
     let mut after = String::new();
     let mut count = 0;
     loop {
         let page = archive.page(folder, &after).await?;
         let is_full = page.len() == PAGE_OBJECTS;
         let names = page.into_iter().map(|listed| listed.name);
-        let names: Vec<_> = names.filter(|name| is_obsolete(name)).collect();
+        let names: Vec<_> = names.filter(|name| is_obsolete(kind, name)).collect();
         let Some(last) = names.last().cloned() else { return Ok(()) };
 
         count += names.len() as u64;

@@ -26,7 +26,10 @@ use crate::{
 };
 use effects::EffectsTask;
 use std::sync::Arc;
-use vsr_actor::actors::{ActorSystem, ActorTypes, Actors, EffectError, Effects};
+use vsr_actor::{
+    actors::{ActorSystem, ActorTypes, Actors, EffectError, Effects},
+    archive::delay_of_effects,
+};
 
 impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// Creates a server for the [actor types](vsr_actor::actors) `T`. The primary runs `effects`, and the
@@ -61,9 +64,15 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         server.routes.push((
             protocol::PATH,
             Arc::new(|app, replica, operator, body| {
-                let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
+                let replica = handle::<Actors<T, VERSION>>(replica);
+                let system = ActorSystem::new(replica.client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
-                let group = route::Group { system, names, types: send::Types::of::<T>() };
+                let group = route::Group {
+                    system,
+                    names,
+                    types: send::Types::of::<T>(),
+                    archive_delay: delay_of_effects(replica),
+                };
                 Box::pin(route::answer(app.program.clone(), group, operator, body))
             }),
         ));

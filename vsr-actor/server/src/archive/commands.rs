@@ -1,6 +1,10 @@
 //! The command `archive`.
 
-use super::{LineChoice, Source, source::Opened, summary::describe};
+use super::{
+    LineChoice, Source,
+    source::Opened,
+    summary::{describe, keys_of},
+};
 use crate::{
     actors::inquiry::{self, Inquiry},
     machine::App,
@@ -8,8 +12,8 @@ use crate::{
     program::print,
 };
 use clap::{Args, Subcommand};
-use std::{error::Error, path::PathBuf, sync::Arc};
-use vsr_actor::archive::{self, Catalog, KeyId, Line};
+use std::{collections::BTreeSet, error::Error, path::PathBuf, sync::Arc};
+use vsr_actor::archive::{self, Catalog, Line};
 
 type Outcome = Result<(), Box<dyn Error>>;
 
@@ -65,12 +69,19 @@ pub(crate) async fn archive(app: Arc<App>, command: ArchiveCommand) -> Outcome {
 }
 
 async fn list(opened: &Opened, choice: LineChoice) -> Outcome {
-    let mut text: String = opened.catalogs(choice).await?.iter().map(describe).collect();
+    let catalogs = opened.catalogs(choice).await?;
+    let mut text: String = catalogs.iter().map(describe).collect();
 
-    let ids: Vec<_> = opened.archive.keys().ids().collect();
-    if ids != [KeyId::NONE] {
-        let ids: Vec<_> = ids.iter().map(ToString::to_string).collect();
-        text += &format!("The key file has, in this order: {}\n", ids.join(", "));
+    // Only a listing of all lines shows that no object has a key.
+    if choice.line.is_none() {
+        let used: BTreeSet<_> = catalogs.iter().flat_map(keys_of).collect();
+        let later_keys = opened.archive.keys().ids().zip(1..).skip(1);
+        for (id, number) in later_keys.filter(|(id, _)| !used.contains(id)) {
+            text += &format!(
+                "No object has key {number} of the key file ({id}).
+"
+            );
+        }
     }
     opened.meter.suspend(|| print(&text));
     Ok(())

@@ -86,15 +86,22 @@ impl Prepared {
         })
     }
 
-    /// Returns the flags with which `archive effects` lists what the new group does not know.
-    pub(crate) fn flags_of_effects(&self) -> String {
-        let after = match self.cut {
+    /// Says how to find the effects that the new group does not know.
+    pub(crate) fn advice_on_effects(&self) -> String {
+        let Self { opened, catalog, cut, source_flags } = self;
+        let last = catalog.chunks.last();
+        if last.is_some_and(|last| last.holds_effects && *cut == Cut::Op(last.end.op)) {
+            return "The archive's last writer had --archive-before-effects. If all replicas had it, and none still runs, \
+                the new group knows every effect that has begun: `effects resume` and `workflows release` suffice."
+                .into();
+        }
+
+        let after = match cut {
             Cut::Op(op) => op.to_string(),
-            time @ Cut::Time(_) => time.to_string(),
+            Cut::Time(_) => cut.to_string(),
         };
-        let Self { opened, catalog, source_flags, .. } = self;
         format!(
-            "--from {}{source_flags} --line {} --after {after}",
+            "`archive effects --from {}{source_flags} --line {} --after {after}` lists the effects to compare.",
             quoted(&opened.location),
             catalog.line
         )

@@ -11,7 +11,7 @@ use vsr_actor::{
 };
 
 /// A backup replica learns of the primary's writes within ten seconds. A longer lag is worth a warning.
-const LAG_MAX: Duration = Duration::from_secs(30);
+const LAG_MAX: Duration = Duration::from_secs(15);
 
 pub(crate) fn panel(report: &Report, program: &Program) -> PanelInfo {
     let mut figures =
@@ -31,6 +31,12 @@ pub(crate) fn lines(report: &Report, program: &Program) -> Vec<String> {
     let state =
         format!("archive: restorable until {}; last proved {}", restorable(report), proved(report));
     [state].into_iter().chain(warning(report, program)).collect()
+}
+
+/// Explains why effects that look healthy have no attempts.
+pub(crate) fn effects_note(lag: Duration) -> Option<String> {
+    (lag > LAG_MAX)
+        .then(|| "New effects wait for the archive, which is behind: `top` shows why.".into())
 }
 
 pub(crate) fn json(report: &Report) -> Value {
@@ -108,4 +114,27 @@ fn warning(report: &Report, program: &Program) -> Option<String> {
         .extend(report.damage.as_ref().map(|damage| format!("A proof has found that {damage}.")));
 
     (!sentences.is_empty()).then(|| program.message(&sentences.join(" ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lag_is_a_warning_only_once_a_backup_replica_would_have_heard_of_a_write() {
+        let at = |seconds, holds_effects| {
+            let mut report = Report::default();
+            report.lag = Duration::from_secs(seconds);
+            report.holds_effects = holds_effects;
+            warning(&report, &Program::new("bank"))
+        };
+
+        assert_eq!(at(10, true), None);
+        assert_eq!(at(20, false).unwrap(), "The archive is 20s behind.");
+        assert_eq!(at(300, true).unwrap(), "The archive is 5m behind, and effects wait for it.");
+        assert_eq!(
+            [10, 20].map(|lag| effects_note(Duration::from_secs(lag)).is_some()),
+            [false, true]
+        );
+    }
 }

@@ -3,7 +3,7 @@
 use super::moment::with_age;
 use indicatif::HumanBytes;
 use std::collections::BTreeSet;
-use vsr_actor::archive::{Catalog, Point};
+use vsr_actor::archive::{Catalog, KeyId, Point};
 
 /// Returns a heading, and an indented row for each fact.
 pub(super) fn describe(catalog: &Catalog) -> String {
@@ -53,10 +53,12 @@ fn size(catalog: &Catalog) -> String {
     )
 }
 
-/// Shows an operator when an old key is no longer needed.
-fn keys(catalog: &Catalog) -> Option<String> {
+pub(super) fn keys_of(catalog: &Catalog) -> BTreeSet<KeyId> {
     let of_log = catalog.chunks.iter().map(|chunk| chunk.key);
-    let ids: BTreeSet<_> = catalog.bases.iter().map(|base| base.key).chain(of_log).collect();
-    let ids: Vec<_> = ids.iter().map(ToString::to_string).collect();
+    catalog.bases.iter().map(|base| base.key).chain(of_log).collect()
+}
+
+fn keys(catalog: &Catalog) -> Option<String> {
+    let ids: Vec<_> = keys_of(catalog).iter().map(ToString::to_string).collect();
     (!ids.is_empty()).then(|| ids.join(", "))
 }

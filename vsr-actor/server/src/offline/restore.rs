@@ -39,7 +39,7 @@ pub(crate) async fn restore(
     let prepared = of_archive.prepare(app, &from).await?;
     prepared.print(&group.announcement(&prepared));
 
-    let effects = format!("archive effects {}", prepared.flags_of_effects());
+    let effects = prepared.advice_on_effects();
     let record =
         prepared.run(app, &group.log, peer.id, &|original| group.cluster(original)).await?;
 
@@ -48,7 +48,7 @@ pub(crate) async fn restore(
         "\nThe new group may have the same --archive, in which it begins a line of its own.",
     );
     if app.program.actors.is_some() {
-        steps += &app.program.message(&format!("\n`{effects}` lists the effects to compare."));
+        steps += &app.program.message(&format!("\n{effects}"));
     }
     Ok(steps)
 }

@@ -19,6 +19,7 @@ use crate::{
     Handle, ReplicaBuilder, ReplicaError, StateMachine,
     replica::{
         control::{BackupCheckpoint, Control},
+        handle::HandleInternals as _,
         tail::Tail,
     },
     util::{
@@ -168,6 +169,11 @@ impl Watch {
         error!(target: "vsr::archive", "{damage}");
         self.known.lock().damage = Some((Instant::now(), damage.to_string()));
     }
+}
+
+/// Returns the age of the oldest operation that the archive lacks, if the replica's effects wait for that.
+pub fn delay_of_effects<M: StateMachine>(replica: &Handle<M>) -> Option<Duration> {
+    replica.tail().filter(|tail| tail.holds_effects()).map(|tail| tail.lag())
 }
 
 /// What a writer needs from its replica, without the type of the state machine.

@@ -158,7 +158,7 @@ impl Schedule {
         self.last_base.take_if(|(last, _)| *last != base);
         let (_, bytes_before) = *self.last_base.get_or_insert((base, extent.total_bytes));
 
-        let Chores { config, member, .. } = &self.chores;
+        let Chores { archive, config, member, .. } = &self.chores;
         let now = member.replicated_time();
         let is_old =
             |time: u64| Duration::from_nanos(now.saturating_sub(time)) >= config.base_interval;
@@ -166,10 +166,12 @@ impl Schedule {
         let has_long_log =
             extent.total_bytes - bytes_before > config.base_log_bytes.max(base.bytes);
         let has_new_version = member.membership().version > base.version;
+        // Only the primary's key counts, because those of the replicas differ during a rotation.
+        let has_new_key = extent.is_primary && archive.keys.current().id != base.key;
         if self.unproved.is_some() {
             Some(Need::Proof)
         } else if extent.end > base.end.op
-            && (is_old(base.end.time) || has_long_log || has_new_version)
+            && (is_old(base.end.time) || has_long_log || has_new_version || has_new_key)
         {
             Some(Need::RoutineBase)
         } else {

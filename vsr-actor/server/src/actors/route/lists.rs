@@ -7,6 +7,7 @@ use crate::actors::{
     protocol::{Answer, List, Outcome, Request, check_type},
     table::{self, Row},
 };
+use crate::archive;
 use vsr_actor::actors::{ActorSystem, Position, Stats};
 
 struct Page {
@@ -19,6 +20,7 @@ struct Page {
 
 pub(super) async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
     let system = &group.system;
+    let is_of_effects = matches!(list, List::Effects { .. } | List::SomeEffects { .. });
     let page = match list {
         List::Types => types(stats),
         List::Keys { type_name, after } => keys(system, stats, type_name, after).await?,
@@ -29,9 +31,15 @@ pub(super) async fn page(group: &Group, stats: &Stats, list: List, json: bool) -
         }
     };
 
+    let delay =
+        group.archive_delay.filter(|_| is_of_effects).and_then(archive::status::effects_note);
     Ok(Answer {
         output: table::page_text(page.header.unwrap_or_default(), page.rows, json),
-        note: page.warning,
+        note: page
+            .warning
+            .into_iter()
+            .chain(delay)
+            .reduce(|first, second| format!("{first} {second}")),
         next: page.next.map(|list| Request::List { list, json }),
     })
 }

@@ -26,6 +26,8 @@ pub(super) struct Group {
     /// The names of the effects that have a function.
     pub(super) names: Vec<&'static str>,
     pub(super) types: Types,
+    /// How far behind the archive is, if effects wait for it.
+    pub(super) archive_delay: Option<std::time::Duration>,
 }
 
 impl Group {
