@@ -148,7 +148,7 @@ async fn contents(replica: &Handle<Notes>) -> Fallible<(u64, u64)> {
             (count + 1, sum.wrapping_add(hasher.finish()))
         })
     };
-    Ok(replica.client().with_deadline(DEADLINE).read_linearizable(add_up).await?.value)
+    Ok(replica.client().with_deadline(DEADLINE).read_linearizable(add_up).await?)
 }
 
 /// Runs in a process of its own, under the cap.
