@@ -4,8 +4,10 @@
 //! has a history id. A founded group has none, and outlives the storages of its founders. So each member marks the
 //! line with the incarnations of all members, where later ones find it.
 
+use super::LISTING_DELAY_MAX;
 use crate::archive::{error::Result, names::Line, objects::Archive};
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 use vsr_core::Membership;
 
 #[derive(Default)]
@@ -13,16 +15,19 @@ pub(super) struct Marks {
     line: Option<Line>,
     /// The incarnations whose marks this writer has put.
     written: BTreeSet<u64>,
+    /// When a listing first had no mark of the group, and the incarnations of that time.
+    first_miss: Option<(Instant, BTreeSet<u64>)>,
 }
 
 impl Marks {
-    /// Returns the line once each member has its mark, or `None` while the replica is in no group.
+    /// Returns the line once each member has its mark, or `None` while the replica is in no group or waits for marks.
     ///
     /// A start writes the marks again, which also shows at once whether it may write.
     pub(super) async fn keep_up(
         &mut self,
         archive: &Archive,
         membership: &Membership,
+        is_primary: bool,
     ) -> Result<Option<Line>> {
         let own: BTreeSet<u64> =
             membership.everybody().map(|member| member.incarnation.0).collect();
@@ -34,7 +39,11 @@ impl Marks {
             (None, None) => {
                 let marks = archive.marks().await?;
                 let known = marks.into_iter().find(|(_, incarnation)| own.contains(incarnation));
-                known.map_or(Line(lowest), |(line, _)| line)
+                match known {
+                    Some((line, _)) => line,
+                    None if self.may_start_line(&own, is_primary) => Line(lowest),
+                    None => return Ok(None),
+                }
             }
         };
         self.line = Some(line);
@@ -46,6 +55,13 @@ impl Marks {
             }
         }
         Ok(Some(line))
+    }
+
+    /// The listing may be outdated, and a replica that has just joined would then start a second line. It joins as a
+    /// backup replica, and the members change again if it takes the primary's seat.
+    fn may_start_line(&mut self, own: &BTreeSet<u64>, is_primary: bool) -> bool {
+        let (since, earlier) = self.first_miss.get_or_insert_with(|| (Instant::now(), own.clone()));
+        is_primary && earlier == own || since.elapsed() >= LISTING_DELAY_MAX
     }
 
     /// Makes the next round write the marks again, because the line may have been deleted.

@@ -49,6 +49,9 @@ const INTERVAL_MAX: Duration = Duration::from_secs(4);
 /// How long a graceful stop waits for the last write.
 const LAST_WRITE_TIME: Duration = Duration::from_secs(3);
 
+/// For this long, a listing may lack an object that was written.
+const LISTING_DELAY_MAX: Duration = Duration::from_secs(30);
+
 /// An error that lasts is logged this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -309,7 +312,9 @@ impl Rounds {
     async fn round(&mut self) -> Result<()> {
         let Writer { archive, config, watch } = &self.writer;
         let impatient = archive.without_retries();
-        let Some(line) = self.marks.keep_up(&impatient, &self.member.membership()).await? else {
+        let membership = self.member.membership();
+        let is_primary = watch.tail.extent().is_primary;
+        let Some(line) = self.marks.keep_up(&impatient, &membership, is_primary).await? else {
             return Ok(());
         };
 

@@ -1,6 +1,6 @@
 //! Writes the entries that the archive's log lacks.
 
-use super::{Watch, WriterConfig, picture::Picture};
+use super::{LISTING_DELAY_MAX, Watch, WriterConfig, picture::Picture};
 use crate::archive::{
     error::{ArchiveError, Result},
     names::{Base, Chunk, Line, Point},
@@ -20,9 +20,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A start first lists the chunks of so many last operations, whose names usually say enough about the rest.
 const FIRST_LOOK_OPS: u64 = 500;
-
-/// For this long, a listing that lacks this writer's own base counts as outdated.
-const LISTING_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// A primary soon has all that is committed. An archive that stays ahead of it is another group's.
 const AHEAD_TIME_MAX: Duration = Duration::from_secs(30);
