@@ -98,6 +98,9 @@ impl Schedule {
             }
             Ok(Outcome::Damaged) => self.must_replace_base = true,
             Err(error) => {
+                // A proof that keeps failing must not hold up the next base.
+                self.unproved = None;
+
                 let pause = last_failure.map_or(RETRY_MIN, |last| (last.pause * 2).min(RETRY_MAX));
                 self.failure = Some(Failure { need, error, pause, until: Instant::now() + pause });
             }
@@ -175,12 +178,20 @@ impl Schedule {
         {
             Some(Need::RoutineBase)
         } else {
-            (shipper.lacks_proof() || shipper.proved_at.is_some_and(is_old)).then_some(Need::Proof)
+            let is_due = shipper.lacks_proof() || shipper.proved_at.is_some_and(is_old);
+            (is_due || self.has_failed_proof()).then_some(Need::Proof)
         }
     }
 
+    /// The pruning follows the proof's marker, so the marker does not show that all has succeeded.
+    fn has_failed_proof(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.need == Need::Proof)
+    }
+
     async fn is_own_turn(&mut self, need: Need, shipper: &Shipper) -> Result<bool> {
-        let is_own_duty = self.must_replace_base || self.unproved.is_some();
+        let owes_proof =
+            need == Need::Proof && (self.unproved.is_some() || self.has_failed_proof());
+        let is_own_duty = self.must_replace_base || owes_proof;
         if is_own_duty || shipper.watch.tail.extent().is_primary {
             return Ok(true);
         }
