@@ -81,14 +81,13 @@ impl Keys {
         };
 
         let mut keys = Vec::new();
-        for (line, number) in text.split(['\n', '\r']).zip(1..) {
+        for (line, number) in text.replace("\r\n", "\n").split(['\n', '\r']).zip(1..) {
             // Each of several files that were joined may have a byte order mark.
             let line = line.trim_start_matches('\u{feff}').trim();
             match line {
                 _ if line.is_empty() || line.starts_with('#') => {}
                 NONE => keys.push(Key::NONE),
                 _ if line.len() < KEY_CHARS_MIN || line.contains(char::is_whitespace) => {
-                    let number = if text.contains("\r\n") { (number + 1) / 2 } else { number };
                     return Err(format!(
                         "line {number} is no key, which has at least {KEY_CHARS_MIN} characters and no spaces: {ADVICE}"
                     ));
@@ -136,5 +135,75 @@ impl Keys {
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.ids()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: &str = "5f1c0d9e8b7a69584736251403f2e1d0c1b2a39485766758493a2b1c0d9e8f70";
+    const SECOND: &str = "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=";
+
+    fn ids(file: &str) -> Vec<KeyId> {
+        Keys::parse(file.as_bytes()).unwrap().ids().collect()
+    }
+
+    #[test]
+    fn the_way_in_which_a_file_was_saved_does_not_change_its_keys() {
+        let expected = [FIRST, SECOND].map(|secret| Key::derived_from(secret).id);
+        assert_ne!(expected[0], expected[1]);
+
+        for file in [
+            format!("{FIRST}\n{SECOND}"),
+            format!("{FIRST}\r\n{SECOND}\r\n"),
+            format!("{FIRST}\r{SECOND}\r"),
+            format!("\u{feff}{FIRST}\r\n\u{feff}{SECOND}\r\n"),
+            format!("\u{feff}# since May\n  {FIRST}\t\n\n{SECOND} \n\n"),
+        ] {
+            assert_eq!(ids(&file), expected, "{file:?}");
+        }
+        assert_eq!(ids(&format!("{FIRST}\r\nnone\r\n")), [expected[0], KeyId::NONE]);
+    }
+
+    #[test]
+    fn utf_16_is_refused_with_or_without_its_mark() {
+        for text in [format!("\u{feff}{FIRST}\r\n"), FIRST.into()] {
+            for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+                let file: Vec<u8> = text.encode_utf16().flat_map(encode).collect();
+                assert!(Keys::parse(&file).unwrap_err().contains("UTF-16, but must be UTF-8"));
+            }
+        }
+    }
+
+    #[test]
+    fn an_error_numbers_the_line_as_an_editor_does_and_does_not_quote_it() {
+        for (first_end, second_end) in
+            [("\n", "\n"), ("\r\n", "\r\n"), ("\r", "\r"), ("\n", "\r\n")]
+        {
+            for wrong in ["hunter2".into(), format!("{SECOND} # hunter2")] {
+                let file = format!("# keys{first_end}{FIRST}{second_end}{wrong}{second_end}");
+                let error = Keys::parse(file.as_bytes()).unwrap_err();
+                assert!(error.starts_with("line 3 is no key"), "{file:?}: {error}");
+                assert!(!error.contains("hunter2"));
+            }
+        }
+    }
+
+    #[test]
+    fn a_file_without_a_key_does_not_turn_encryption_off() {
+        for file in ["", "\u{feff}\r\n", "# the key\n"] {
+            assert!(Keys::parse(file.as_bytes()).unwrap_err().starts_with("it has no key"));
+        }
+    }
+
+    #[test]
+    fn objects_that_are_not_encrypted_are_read_only_on_request() {
+        let keys = Keys::parse(FIRST.as_bytes()).unwrap();
+        let error = keys.get(KeyId::NONE).err().unwrap();
+        assert!(error.to_string().contains("add the line \"none\""));
+
+        let keys = Keys::parse(format!("{FIRST}\nnone").as_bytes()).unwrap();
+        assert!(keys.get(KeyId::NONE).is_ok() && keys.current().cipher.is_some());
     }
 }
