@@ -164,3 +164,97 @@ fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         other => other.map(Some),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use vsr_test_support::Directory as Temporary;
+
+    async fn names(store: &DirectoryStore, folder: &str, after: &str) -> Vec<String> {
+        store.list(folder, after).await.unwrap().into_iter().map(|listed| listed.name).collect()
+    }
+
+    #[tokio::test]
+    async fn an_object_is_replaced_whole_and_read_up_to_a_limit() {
+        let root = Temporary::default();
+        let store = DirectoryStore::new(root.join("new/archive"));
+        assert_eq!(store.get("a/b", 9).await, Ok(None));
+        assert_eq!(store.list("a", "").await, Ok(Vec::new()));
+
+        store.put("a/b", "the first".into()).await.unwrap();
+        store.put("a/b", "second".into()).await.unwrap();
+        assert_eq!(store.get("a/b", 9).await, Ok(Some("second".into())));
+        assert_eq!(store.get("a/b", 3).await, Ok(Some("sec".into())));
+        assert_eq!(store.list("a", "").await, Ok(vec![Listed { name: "b".into(), bytes: 6 }]));
+    }
+
+    #[tokio::test]
+    async fn a_listing_has_the_order_of_a_bucket() {
+        let root = Temporary::default();
+        let store = DirectoryStore::new(&*root);
+        // A hyphen sorts before the slash, and a digit after it.
+        let all = ["1-x", "1/1/a", "1/1/b", "1/2", "10", "2/a"];
+        for name in all {
+            store.put(&format!("log/{name}"), Bytes::new()).await.unwrap();
+        }
+
+        for after in all.into_iter().chain(["", "1", "1/", "1/1", "1/1/aa", "3"]) {
+            let later: Vec<_> = all.into_iter().filter(|name| *name > after).collect();
+            assert_eq!(names(&store, "log", after).await, later, "after {after:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_page_may_end_inside_a_folder() {
+        let root = Temporary::default();
+        let name_of = |index: usize| format!("{}/{index:04}", index / 600);
+        for index in 0..PAGE_OBJECTS + 300 {
+            let path = root.join("log").join(name_of(index));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, []).unwrap();
+        }
+
+        let store = DirectoryStore::new(&*root);
+        let first = names(&store, "log", "").await;
+        let second = names(&store, "log", first.last().unwrap()).await;
+        assert_eq!(first.len(), PAGE_OBJECTS);
+        assert!(first.into_iter().chain(second).eq((0..PAGE_OBJECTS + 300).map(name_of)));
+    }
+
+    #[tokio::test]
+    async fn a_deletion_removes_the_folders_that_it_empties_but_not_the_root() {
+        let root = Temporary::default();
+        let store = DirectoryStore::new(root.join("archive"));
+        for name in ["a/b/c", "a/d"] {
+            store.put(name, Bytes::new()).await.unwrap();
+        }
+
+        store.delete("a/b/c").await.unwrap();
+        store.delete("a/b/c").await.unwrap();
+        assert!(!root.join("archive/a/b").exists() && root.join("archive/a/d").exists());
+
+        store.delete("a/d").await.unwrap();
+        assert_eq!(fs::read_dir(root.join("archive")).unwrap().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_directory_that_has_vanished_is_not_created_again() {
+        let root = Temporary::default();
+        let store = DirectoryStore::new(root.join("archive"));
+        store.put("a/b", Bytes::new()).await.unwrap();
+        fs::remove_dir_all(root.join("archive")).unwrap();
+
+        let error = store.put("a/c", Bytes::new()).await.unwrap_err();
+        assert!(error.to_string().contains("that its volume is mounted"), "{error}");
+        assert!(store.list("a", "").await.is_err() && !root.join("archive").exists());
+    }
+
+    #[tokio::test]
+    async fn a_file_in_place_of_the_directory_is_an_error_and_no_empty_archive() {
+        let root = Temporary::default();
+        let store = DirectoryStore::new(root.write("archive", "a backup"));
+
+        let error = store.list("lines", "").await.unwrap_err();
+        assert!(error.to_string().contains("Check that the archive is a directory"), "{error}");
+    }
+}

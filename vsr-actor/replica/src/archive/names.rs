@@ -213,3 +213,75 @@ impl Base {
         (base.short_name() == listed.name).then_some(base)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const END: Point = Point { op: 123_456_789, time: 42, hash: Hash(0xabc) };
+    const CHUNK: Chunk =
+        Chunk { end: END, after: 7, since: 5, holds_effects: true, key: KeyId::NONE, bytes: 9 };
+    const BASE: Base = Base { end: END, id: 0xf, version: 2, parts: 3, bytes: 4, key: KeyId::NONE };
+
+    fn listed(name: &str) -> Listed {
+        Listed { name: name.into(), bytes: 9 }
+    }
+
+    #[test]
+    fn a_name_has_all_fields() {
+        let hash = "00000000000000000000000000000abc";
+        let chunk = format!("000000000001/2345/6789-42-{hash}-7-5-1-none");
+        assert_eq!(CHUNK.name(Line(1)), format!("0000000000000001/log/{chunk}"));
+        assert_eq!(Chunk::parse(&listed(&chunk)), Some(CHUNK));
+
+        let base = format!("00000000000123456789-42-{hash}-000000000000000f-2-3-4-none");
+        assert_eq!(BASE.name(Line(1)), format!("0000000000000001/base/{base}"));
+        assert_eq!(Base::parse(&listed(&base)), Some(BASE));
+    }
+
+    #[test]
+    fn a_listing_that_begins_at_an_operation_has_exactly_the_chunks_that_end_there_or_later() {
+        let ops = [8, 9, 10, 9_999, 10_000, 99_999_999, 100_000_000, 1 << 62];
+        for end in ops {
+            let name = Chunk { end: Point { op: end, ..END }, ..CHUNK }.short_name();
+            assert_eq!(op_in(&name), Some(end));
+
+            for start in ops {
+                assert_eq!(name > chunk_prefix(start), end >= start, "{name} from {start}");
+            }
+        }
+    }
+
+    #[test]
+    fn other_files_and_other_spellings_are_ignored() {
+        let others = |name: String| {
+            let changed = [("-42-", "-042-"), ("-42-", "-+42-"), ("abc", "ABC"), ("-none", "")];
+            let changed = changed.map(|(from, to)| name.replace(from, to));
+            changed.into_iter().chain([
+                format!("{name}.1f.tmp"),
+                format!("{name}-1"),
+                ".DS_Store".into(),
+            ])
+        };
+
+        for name in others(CHUNK.short_name()) {
+            assert_eq!(Chunk::parse(&listed(&name)), None, "{name}");
+        }
+        for name in others(BASE.short_name()) {
+            assert_eq!(Base::parse(&listed(&name)), None, "{name}");
+        }
+        assert_eq!(Line::of_mark("0000000000000001-000000000000000f"), Some((Line(1), 15)));
+        assert_eq!(Line::of_mark("0000000000000001-000000000000000f.1f.tmp"), None);
+    }
+
+    #[test]
+    fn a_chunk_whose_numbers_are_out_of_order_or_too_high_is_ignored() {
+        for chunk in [
+            Chunk { after: END.op, ..CHUNK },
+            Chunk { since: 8, ..CHUNK },
+            Chunk { end: Point { op: u64::MAX, ..END }, ..CHUNK },
+        ] {
+            assert_eq!(Chunk::parse(&listed(&chunk.short_name())), None, "{chunk:?}");
+        }
+    }
+}

@@ -123,3 +123,94 @@ impl Picture {
         of_chunks.chain(self.later_bases.iter().map(|base| base.end.op)).max()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::KeyId;
+    use vsr_core::Hash;
+
+    fn point(op: u64) -> Point {
+        Point { op, time: op, hash: Hash::default() }
+    }
+
+    fn chunk(after: u64, op: u64) -> Chunk {
+        let key = KeyId::NONE;
+        Chunk { end: point(op), after, since: after, holds_effects: false, key, bytes: 0 }
+    }
+
+    fn base(op: u64) -> Base {
+        Base { end: point(op), id: 0, version: 0, parts: 1, bytes: 0, key: KeyId::NONE }
+    }
+
+    fn covering(chunks: &[(u64, u64)]) -> Picture {
+        let mut picture = Picture::default();
+        chunks.iter().for_each(|(after, op)| picture.cover(&chunk(*after, *op)));
+        picture
+    }
+
+    fn stretches(picture: &Picture) -> Vec<(u64, u64)> {
+        picture.stretches.iter().map(|(start, end)| (*start, end.op)).collect()
+    }
+
+    #[test]
+    fn chunks_that_touch_or_overlap_form_one_stretch_in_any_order() {
+        let mut chunks = [(0, 3), (3, 5), (4, 9), (6, 7), (10, 12), (20, 21), (12, 14)];
+        for _ in 0..chunks.len() {
+            chunks.rotate_left(1);
+            assert_eq!(stretches(&covering(&chunks)), [(0, 9), (10, 14), (20, 21)]);
+        }
+    }
+
+    #[test]
+    fn a_chunk_vouches_for_the_log_that_its_writer_knew() {
+        let mut picture = covering(&[(0, 3), (5, 6)]);
+        picture.cover(&Chunk { since: 2, ..chunk(8, 9) });
+        assert_eq!(stretches(&picture), [(0, 9)]);
+    }
+
+    #[test]
+    fn a_hole_lies_between_the_reach_and_the_next_stretch() {
+        let picture = covering(&[(2, 5), (8, 9)]);
+        let around = |op| (picture.since(op), picture.reach(op), picture.next_stretch(op));
+
+        assert_eq!(around(1), (1, 1, Some(2)));
+        assert_eq!(around(2), (2, 5, Some(8)));
+        assert_eq!(around(5), (2, 5, Some(8)));
+        assert_eq!(around(6), (6, 6, Some(8)));
+        assert_eq!(around(9), (8, 9, None));
+    }
+
+    #[test]
+    fn only_the_log_that_continues_the_newest_base_is_restorable() {
+        let mut picture = covering(&[(2, 5), (8, 9)]);
+        assert_eq!(picture.restorable(), None);
+
+        for (op, restorable) in [(1, 1), (3, 5), (7, 7), (8, 9)] {
+            picture.bases.push(base(op));
+            assert_eq!(picture.restorable(), Some(point(restorable)));
+        }
+    }
+
+    #[test]
+    fn objects_behind_the_replicas_log_do_not_count_yet() {
+        let mut picture = Picture::default();
+        picture.set_bases(vec![base(4)]);
+        picture.set_chunks(vec![chunk(4, 6)]);
+
+        assert_eq!(picture.compare_with(&Tail::new(1000, false)), Ok(()));
+        assert_eq!((picture.restorable(), picture.reach(4), picture.ahead()), (None, 4, Some(6)));
+    }
+
+    #[test]
+    fn a_fork_is_remembered_after_its_object_has_gone() {
+        let tail = Tail::new(1000, false);
+        let mut picture = Picture::default();
+        picture.set_bases(vec![Base { end: Point { hash: Hash(1), ..point(0) }, ..base(0) }]);
+        assert!(picture.compare_with(&tail).is_err());
+
+        picture.set_bases(Vec::new());
+        let error = picture.compare_with(&tail).unwrap_err();
+        assert!(error.to_string().contains("has another operation 0"), "{error}");
+    }
+}
