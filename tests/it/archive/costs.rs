@@ -1,4 +1,4 @@
-//! The requests that a group makes to its store (A10). `slow.rs` has whole hours of effects.
+//! The requests that a group makes to its store (A10). `slow.rs` has a whole hour of effects.
 
 use crate::world::{ArchivedGroup, Diary, HOUR, Load, MINUTE, Settings, Shop};
 

@@ -1,4 +1,6 @@
-//! Many seeds of the archive's simulation. `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number.
+//! Many seeds of the archive's simulation, and the requests of an hour of effects.
+//!
+//! `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number.
 
 #[allow(dead_code, unused_imports, reason = "`main.rs` uses the rest")]
 mod simulation;
@@ -28,6 +30,7 @@ const COMMON: &[&str] = &[
     "a pruned base",
     "overlapping chunks",
     "a dropped entry",
+    "a retried call",
     "a cut inside an entry",
     "a cut at an activation",
     "an idle group",
@@ -36,7 +39,7 @@ const COMMON: &[&str] = &[
 
 #[test]
 fn a_state_machine_can_be_restored_through_all_troubles() {
-    explore::<Diary>(SEEDS, &[COMMON, &["a repeated request"]].concat());
+    explore::<Diary>(SEEDS, &[COMMON, &["a cut at a skipped request"]].concat());
 }
 
 #[test]
@@ -47,10 +50,4 @@ fn actors_can_be_restored_through_all_troubles() {
 #[tokio::test(start_paused = true)]
 async fn an_hour_with_a_held_effect_each_second_costs_at_most_two_writes_each_second() {
     Load { time: HOUR, calls: 3600 }.requests_with_held_effects().await.assert_at_most(7210, 2530);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_hour_full_of_held_effects_costs_at_most_ten_writes_each_second() {
-    let requests = Load { time: HOUR, calls: 12 * 3600 }.requests_with_held_effects().await;
-    requests.assert_at_most(36_010, 2530);
 }

@@ -40,6 +40,10 @@ pub(crate) async fn run<S: Subject>(seed: u64) -> Result<Situations, Violation> 
     let mut situations = Troubles::new(&mut group, random.fork()).cause_all(&plan).await;
     let recovery = aftermath::watch(&group, &plan, &mut situations).await;
 
+    if group.customers.have_retried() {
+        situations.insert("a retried call".into());
+    }
+
     let log = group.committed_log().await;
     let mut case = Case { group, log, random, situations };
     case.check_objects().await?;

@@ -7,7 +7,7 @@ use super::{
 use crate::world::{Listing, SECOND, Subject};
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::time::Instant;
@@ -15,7 +15,6 @@ use vsr_actor::archive::{
     Base, Chunk, Line, Listed, Range,
     parsers::{decode_entries, unseal},
 };
-use vsr_core::Origin;
 
 /// The test and the replicas read the time of day at different moments of a machine that may be busy.
 const CLOCK_ERROR: Duration = SECOND.saturating_mul(3);
@@ -49,7 +48,9 @@ impl<S: Subject> Case<S> {
         self.check_deletions().await?;
         self.check_lines()?;
 
-        self.note_rare_logs();
+        if self.log.dropped > 0 {
+            self.situations.insert("a dropped entry".into());
+        }
         Ok(())
     }
 
@@ -159,20 +160,5 @@ impl<S: Subject> Case<S> {
         let bucket = self.group.bucket.as_of(moment);
         let listings = Listing::all(bucket, self.group.settings.keys.clone()).await;
         listings.iter().flat_map(|listing| listing.catalog.ranges()).collect()
-    }
-
-    fn note_rare_logs(&mut self) {
-        if self.log.dropped > 0 {
-            self.situations.insert("a dropped entry".into());
-        }
-
-        let mut requests = HashSet::new();
-        for (entry, index) in self.log.operations() {
-            if let Origin::Request { session, request, .. } = entry.origin(index)
-                && !requests.insert((session, request))
-            {
-                self.situations.insert("a repeated request".into());
-            }
-        }
     }
 }

@@ -22,7 +22,12 @@ impl Plan {
         troubles.extend(Trouble::OF_STORE.iter().chain(of_group).filter(|_| random.below(2) == 0));
 
         let first_key = random.below(2);
-        let settings = Settings { keys: keys(&[first_key]), ..settings::<S>(random) };
+        let mut settings = Settings { keys: keys(&[first_key]), ..settings::<S>(random) };
+
+        // The customers then evict each other's sessions, sometimes with requests in flight.
+        if !S::HAS_EFFECTS && !spares_group && random.below(2) == 0 {
+            settings.config.replicated.sessions_max = 2;
+        }
         Self { settings, first_key, troubles, spares_group }
     }
 }

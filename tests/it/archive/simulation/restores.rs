@@ -6,11 +6,17 @@ use super::{
     verdict::{Rule, Verdict},
 };
 use crate::world::{Listing, Note, Subject};
+use std::collections::HashSet;
 use vsr_actor::archive::{Cut, verify};
+use vsr_core::{Entry, Origin};
 
 impl<S: Subject> Case<S> {
     pub(super) async fn check_restores(&mut self) -> Verdict {
         let notes = self.group.notes().await;
+        let mut numbers = HashSet::new();
+        let is_new = |note: &Note| note.number == 0 || numbers.insert(note.number);
+        assert!(notes.iter().all(is_new), "a retried call is executed once");
+
         let last = self.group.bucket.moment();
         let earlier = self.random.below(last as u64 + 1) as usize;
 
@@ -19,7 +25,8 @@ impl<S: Subject> Case<S> {
                 self.check_listing(&listing, &notes).await?;
             }
         }
-        self.check_activation(&notes).await
+        self.check_activation(&notes).await?;
+        self.check_skipped_request(&notes).await
     }
 
     async fn check_listing(&mut self, listing: &Listing, notes: &[Note]) -> Verdict {
@@ -56,20 +63,49 @@ impl<S: Subject> Case<S> {
         (!listed.is_empty()).then(|| self.random.pick(&listed))
     }
 
-    /// Restores the last activation as soon as the log has it, because a base soon follows.
+    /// Restores the last activation.
     async fn check_activation(&mut self, notes: &[Note]) -> Verdict {
         let version = self.log.version_at(u64::MAX);
+        if version == 0 {
+            return Ok(());
+        }
+
         let ends = self.log.entries.iter().map(|entry| entry.last().0);
         let op = ends.rev().take_while(|op| self.log.version_at(*op) == version).last().unwrap();
+        self.check_earliest_restore(op, "a cut at an activation", notes).await
+    }
 
+    /// Restores a request that the group has logged but not executed, which only the sessions of the base can tell.
+    async fn check_skipped_request(&mut self, notes: &[Note]) -> Verdict {
+        // Only a plain state machine has a note for each request.
+        if S::HAS_EFFECTS {
+            return Ok(());
+        }
+
+        let is_skipped = |(entry, index): &(&Entry, usize)| {
+            let note = notes.binary_search_by_key(&entry.timestamp(*index), |note| note.time);
+            matches!(entry.origin(*index), Origin::Request { .. }) && note.is_err()
+        };
+        let skipped = self.log.operations().find(is_skipped);
+        let Some(op) = skipped.map(|(entry, index)| entry.op(index).0) else { return Ok(()) };
+        self.check_earliest_restore(op, "a cut at a skipped request", notes).await
+    }
+
+    /// Restores `op` as soon as the log has it, so that no later base stands in for the replay.
+    async fn check_earliest_restore(
+        &mut self,
+        op: u64,
+        situation: &str,
+        notes: &[Note],
+    ) -> Verdict {
         let has_op = |name: &str| chunk_named(name).is_some_and(|chunk| chunk.end.op >= op);
         let put = self.group.bucket.changes().iter().position(|change| has_op(&change.name));
-        let Some(put) = put.filter(|_| version > 0) else { return Ok(()) };
+        let Some(put) = put else { return Ok(()) };
         let Some(listing) = self.listing_at(put + 1).await.filter(|listing| listing.has(op)) else {
             return Ok(());
         };
 
-        self.situations.insert("a cut at an activation".into());
+        self.situations.insert(situation.into());
         self.check_restore(&listing, Cut::Op(op), op, notes).await
     }
 

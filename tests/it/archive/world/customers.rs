@@ -1,6 +1,6 @@
 //! The load: beside each replica, a customer makes a few calls at once every few seconds.
 
-use super::Subject;
+use super::{SECOND, Subject};
 use futures_util::future::join_all;
 use std::{
     sync::{Arc, Mutex, MutexGuard},
@@ -22,6 +22,7 @@ struct Books {
     are_active: bool,
     calls: u64,
     slowest: Duration,
+    has_retried: bool,
 }
 
 impl Customers {
@@ -36,6 +37,11 @@ impl Customers {
     /// Returns the time of the slowest call. One that has failed counts as endless.
     pub(crate) fn slowest(&self) -> Duration {
         self.books().slowest
+    }
+
+    /// Returns whether a call was answered so late that its client must have sent it again.
+    pub(crate) fn have_retried(&self) -> bool {
+        self.books().has_retried
     }
 
     /// Returns the number of the last call.
@@ -70,5 +76,6 @@ impl Customers {
         let took = if is_answered { began.elapsed() } else { Duration::MAX };
         let mut books = self.books();
         books.slowest = books.slowest.max(took);
+        books.has_retried |= is_answered && took > SECOND;
     }
 }

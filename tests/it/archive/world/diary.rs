@@ -1,4 +1,4 @@
-//! A plain state machine. A restore runs its handler again, and must skip the requests that a client has repeated.
+//! A plain state machine. A restore runs its handler again, and must skip the requests that the group has skipped.
 
 use super::{Note, Receiver, Subject, subject::VERSION};
 use serde::{Deserialize, Serialize};

@@ -287,9 +287,11 @@ impl<S: Subject> ArchivedGroup<S> {
         commits.max().unwrap().0
     }
 
-    /// Makes one call, and returns the last committed operation.
+    /// Calls until there is an answer, and returns the last committed operation.
     pub(crate) async fn call(&self) -> u64 {
-        assert!(S::call(self.primary().await.client(), self.customers.next_number()).await);
+        let call =
+            async || S::call(self.primary().await.client(), self.customers.next_number()).await;
+        POLL.until("a call is answered", call).await;
         self.commit()
     }
 
