@@ -4,6 +4,7 @@
 //! Each module has `seeds`, which returns valid inputs, and `check`, which panics if an input breaks a
 //! property.
 
+pub mod archive;
 pub mod directory;
 mod files;
 mod input;

@@ -1,7 +1,7 @@
 //! Seeded mutations of valid inputs, and the inputs that once broke a parser.
 
 use super::{
-    directory,
+    archive, directory,
     files::Scratch,
     input::{join, take_part},
     messages, payloads, snapshots, types, with_bounded_memory,
@@ -80,6 +80,11 @@ fn mutated_directories() {
 #[test]
 fn mutated_snapshots() {
     survives_mutations(snapshots::seeds, snapshots::check, 1, 2000);
+}
+
+#[test]
+fn mutated_archives() {
+    survives_mutations(archive::seeds, archive::check, 1, 10_000);
 }
 
 #[test]
