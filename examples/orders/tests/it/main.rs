@@ -1,6 +1,8 @@
 //! Tests of the order service: alone, and as real processes. `slow.rs` simulates it.
 
 #[cfg(unix)]
+mod archive;
+#[cfg(unix)]
 mod browser;
 #[cfg(unix)]
 mod bulk;
