@@ -4,6 +4,7 @@ mod costs;
 mod inquiries;
 mod keys;
 mod lines;
+mod losses;
 mod proofs;
 mod released;
 mod restores;

@@ -6,7 +6,7 @@ use crate::{
 };
 use serde_json::{Value, json};
 use std::{fs, path::PathBuf, process::Command};
-use vsr_test_support::until;
+use vsr_test_support::{command, until};
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
@@ -225,11 +225,20 @@ fn a_restore_that_cannot_reach_its_cut_says_why_and_creates_no_group() {
     refused("--from archive --until 2001-01-04T14:02:00Z", 1, "the archive begins later");
     refused("--from archive --until 1000000", 1, "The nearest that can be restored is operation");
     refused("--from monday --until 1", 1, "is a backup");
+    refused("--from archive/lines", 1, "neither an archive nor a replica");
     refused("--from archiv --until 1", 1, "holds no archive");
     site.fails("force --from archive --data new --peer 0=127.0.0.1:1", 1, "use `tally restore`");
 
     let verify = "archive verify --from archive --archive-key-file key";
     assert!(site.ok(verify).contains("read back    intact"));
+    if cfg!(target_os = "linux") {
+        let mut to_full_disk = command(TALLY.path, verify, &site.directory);
+        let output = to_full_disk.stdout(fs::File::create("/dev/full").unwrap()).output().unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains("cannot write to standard output")
+        );
+    }
+
     let log = site.directory.join("archive").join(state["line"].as_str().unwrap()).join("log");
     let last_chunk = files_below(log).pop().unwrap();
     let mut bytes = fs::read(&last_chunk).unwrap();

@@ -128,6 +128,11 @@ impl Archive {
         }
     }
 
+    /// Unlike a listing, this is never outdated.
+    pub(super) async fn has(&self, name: &str) -> Result<bool> {
+        Ok(self.request("get", name, 0, || self.store.get(name, 1)).await?.is_some())
+    }
+
     pub(super) async fn delete(&self, name: &str) -> Result<()> {
         self.request("delete", name, 0, || self.store.delete(name)).await
     }

@@ -79,7 +79,7 @@ pub(super) async fn ask(
 }
 
 /// Writes to standard output. Returns `false` if the reader, such as `head`, has closed it.
-pub(super) fn write(output: &str) -> Result<bool, String> {
+pub(crate) fn write(output: &str) -> Result<bool, String> {
     match io::stdout().write_all(output.as_bytes()) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),

@@ -15,6 +15,7 @@ mod send;
 mod table;
 mod workflows;
 
+pub(crate) use client::write;
 pub(crate) use table::rounded;
 
 use crate::{

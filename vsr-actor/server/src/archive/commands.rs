@@ -6,7 +6,10 @@ use super::{
     summary::{describe, keys_of},
 };
 use crate::{
-    actors::inquiry::{self, Inquiry},
+    actors::{
+        inquiry::{self, Inquiry},
+        write,
+    },
     machine::App,
     offline::confirm,
     program::print,
@@ -83,7 +86,7 @@ async fn list(opened: &Opened, choice: LineChoice) -> Outcome {
             );
         }
     }
-    opened.meter.suspend(|| print(&text));
+    opened.meter.suspend(|| write(&text))?;
     Ok(())
 }
 
@@ -95,9 +98,8 @@ async fn verify(opened: &Opened, choice: LineChoice) -> Outcome {
         let found =
             archive::verify(&opened.archive, catalog).await.unwrap_or_else(|error| vec![error]);
         let verdict = if found.is_empty() { "intact" } else { "not intact, or not readable" };
-        opened
-            .meter
-            .suspend(|| print(&format!("{}  {:<13}{verdict}\n", describe(catalog), "read back")));
+        let text = format!("{}  {:<13}{verdict}\n", describe(catalog), "read back");
+        opened.meter.suspend(|| write(&text))?;
         faults.extend(found.iter().map(|fault| format!("line {}: {fault}", catalog.line)));
     }
 
@@ -113,7 +115,7 @@ async fn forget(opened: &Opened, line: Line, yes: bool) -> Outcome {
 
     opened.meter.suspend(|| {
         print(&describe(&catalog));
-        print("This deletes the line permanently. If its group still runs, that can no longer be restored to any earlier moment.\n");
+        print("This deletes the line permanently. Do not delete that of a running group, which could not be restored until its next base.\n");
         if yes { Ok(()) } else { confirm() }
     })?;
 

@@ -89,13 +89,6 @@ impl Prepared {
     /// Says how to find the effects that the new group does not know.
     pub(crate) fn advice_on_effects(&self) -> String {
         let Self { opened, catalog, cut, source_flags } = self;
-        let last = catalog.chunks.last();
-        if last.is_some_and(|last| last.holds_effects && *cut == Cut::Op(last.end.op)) {
-            return "The archive's last writer had --archive-before-effects. If all replicas had it, and none still runs, \
-                the new group knows every effect that has begun: `effects resume` and `workflows release` suffice."
-                .into();
-        }
-
         let after = match cut {
             Cut::Op(op) => op.to_string(),
             Cut::Time(_) => cut.to_string(),

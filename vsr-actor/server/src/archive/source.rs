@@ -64,7 +64,7 @@ impl Source {
         let lines = archive.lines().await?;
         if lines.is_empty() {
             return Err(format!(
-                "{location} holds no archive: give the same path as the replicas have in --archive"
+                "{location} holds no archive: give the same path as the replicas have in --archive, and check that its volume is mounted"
             )
             .into());
         }

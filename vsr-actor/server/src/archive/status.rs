@@ -77,7 +77,7 @@ pub(crate) fn record_gauges(report: &Report, replica: ReplicaId) {
         ),
         (
             "vsr_archive_damaged",
-            "1 for a day after a proof of this replica has found damage.",
+            "1 for a day after this replica has found a damaged or missing object.",
             report.damage.is_some().into(),
         ),
     ];
@@ -110,8 +110,12 @@ fn warning(report: &Report, program: &Program) -> Option<String> {
     }
     sentences
         .extend(report.failure.as_ref().map(|failure| format!("The archive fails: {failure}.")));
-    sentences
-        .extend(report.damage.as_ref().map(|damage| format!("A proof has found that {damage}.")));
+    sentences.extend(
+        report
+            .damage
+            .as_ref()
+            .map(|damage| format!("In the last day, this replica has found that {damage}.")),
+    );
 
     (!sentences.is_empty()).then(|| program.message(&sentences.join(" ")))
 }

@@ -45,7 +45,8 @@ pub(crate) async fn restore(
 
     let mut steps = group.next_steps(app, &record);
     steps += &app.program.message(
-        "\nThe new group may have the same --archive, in which it begins a line of its own.",
+        "\nIf it replaces the original group, give it the same --archive and --archive-key-file. In a rehearsal, give it \
+         another path or none, so that its line is never taken for that of production.",
     );
     if app.program.actors.is_some() {
         steps += &app.program.message(&format!("\n{effects}"));
@@ -76,8 +77,22 @@ pub(super) async fn restore_from(
 
     let _spinner = progress::spinner("restoring");
     let choose = |original| group.cluster(original);
-    let record = app.machine.restore(&group.log, input_path(from), peer.id, &choose).await?;
-    Ok(group.next_steps(app, &record))
+    match app.machine.restore(&group.log, input_path(from), peer.id, &choose).await {
+        Ok(record) => Ok(group.next_steps(app, &record)),
+        Err(_) if is_unrelated_directory(from) => {
+            let reason = format!(
+                "{} holds neither an archive nor a replica: check the path in --from, and that its volume is mounted",
+                from.display()
+            );
+            Err(OfflineError::Archive { reason })
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn is_unrelated_directory(path: &Path) -> bool {
+    let log = FileLog::new(path);
+    path.is_dir() && matches!(log.record(), Ok(None)) && !log.is_interrupted()
 }
 
 /// A group of one in a directory that holds no replica yet.

@@ -6,7 +6,7 @@
 
 use super::LISTING_DELAY_MAX;
 use crate::archive::{error::Result, names::Line, objects::Archive};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
 use vsr_core::Membership;
 
@@ -15,6 +15,8 @@ pub(super) struct Marks {
     line: Option<Line>,
     /// The incarnations whose marks this writer has put.
     written: BTreeSet<u64>,
+    /// When it put the first of them.
+    written_at: Option<Instant>,
     /// When a listing first had no mark of the group, and the incarnations of that time.
     first_miss: Option<(Instant, BTreeSet<u64>)>,
 }
@@ -52,6 +54,7 @@ impl Marks {
             if !self.written.contains(&incarnation) {
                 archive.put_marker(&line.mark(incarnation)).await?;
                 self.written.insert(incarnation);
+                self.written_at.get_or_insert_with(Instant::now);
             }
         }
         Ok(Some(line))
@@ -67,5 +70,13 @@ impl Marks {
     /// Makes the next round write the marks again, because the line may have been deleted.
     pub(super) fn forget(&mut self) {
         self.written.clear();
+        self.written_at = None;
+    }
+
+    /// Repeats old marks, because a cleanup by age would take them first, and no command would find the line.
+    pub(super) fn expire(&mut self, age_max: Duration) {
+        if self.written_at.is_some_and(|at| at.elapsed() >= age_max) {
+            self.forget();
+        }
     }
 }

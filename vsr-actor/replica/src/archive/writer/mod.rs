@@ -55,7 +55,7 @@ const LISTING_DELAY_MAX: Duration = Duration::from_secs(30);
 /// An error that lasts is logged this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How long damage is reported after a proof has found it.
+/// How long damage is reported after it was found.
 const DAMAGE_TIME: Duration = Duration::from_secs(24 * 3600);
 
 /// The settings of a writer. Only the simulator changes the sizes and the interval.
@@ -108,7 +108,7 @@ pub struct Report {
     pub proved_at: Option<u64>,
     /// Why the last write, base or proof has failed.
     pub failure: Option<String>,
-    /// What a proof of this replica has found in the last day.
+    /// The damage that this replica has found in the last day.
     pub damage: Option<String>,
     /// Whether effects wait for the archive.
     pub holds_effects: bool,
@@ -314,6 +314,7 @@ impl Rounds {
         let impatient = archive.without_retries();
         let membership = self.member.membership();
         let is_primary = watch.tail.extent().is_primary;
+        self.marks.expire(config.base_interval);
         let Some(line) = self.marks.keep_up(&impatient, &membership, is_primary).await? else {
             return Ok(());
         };
@@ -332,7 +333,7 @@ impl Rounds {
 
         schedule.take_outcome(shipper);
         shipper.ship_due().await?;
-        if shipper.take_has_lost_bases() {
+        if shipper.take_has_lost_objects() {
             self.marks.forget();
         }
         schedule.start_due(shipper).await

@@ -38,6 +38,12 @@ impl Picture {
         self.later_chunks = chunks;
     }
 
+    /// Keeps only the bases.
+    pub(super) fn forget_log(&mut self) {
+        self.stretches.clear();
+        self.later_chunks.clear();
+    }
+
     /// Compares the new objects with the tail.
     ///
     /// # Errors

@@ -40,9 +40,11 @@ pub(super) struct Shipper {
     late: u64,
     seen: u64,
     own_base: Option<(Base, Instant)>,
+    /// The last chunk of the last look, and this writer's own since then. The next look must find them again.
+    witnesses: Vec<Chunk>,
     ahead_since: Option<Instant>,
     was_primary: bool,
-    has_lost_bases: bool,
+    has_lost_objects: bool,
 }
 
 impl Shipper {
@@ -60,9 +62,10 @@ impl Shipper {
             late: 0,
             seen: 0,
             own_base: None,
+            witnesses: Vec::new(),
             ahead_since: None,
             was_primary: false,
-            has_lost_bases: false,
+            has_lost_objects: false,
         }
     }
 
@@ -109,9 +112,9 @@ impl Shipper {
         self.picture.add_base(base);
     }
 
-    /// Returns whether the bases have vanished since the last call.
-    pub(super) fn take_has_lost_bases(&mut self) -> bool {
-        mem::take(&mut self.has_lost_bases)
+    /// Returns whether objects have vanished since the last call.
+    pub(super) fn take_has_lost_objects(&mut self) -> bool {
+        mem::take(&mut self.has_lost_objects)
     }
 
     /// Returns whether no base and log can ever reach the tail.
@@ -150,15 +153,26 @@ impl Shipper {
             self.survey().await?;
         }
         if self.first_end.is_none() {
-            self.list_chunks(end.saturating_sub(FIRST_LOOK_OPS)).await?;
+            let newest = self.archive.chunks(self.line, end.saturating_sub(FIRST_LOOK_OPS)).await?;
+            self.take_listing(newest)?;
             self.watch.tail.release(self.first_missing());
             self.first_end = Some(end);
         }
 
-        // This also lists the writer's own chunks since the last look, and any of another group among them.
+        let mut chunks = self.list_recent_chunks().await?;
+        if let Some(lost) = self.lost_witness(&chunks).await? {
+            self.start_over(lost).await?;
+            chunks = self.list_recent_chunks().await?;
+        }
+        if let Some(last) = chunks.last() {
+            self.witnesses = vec![*last];
+        }
+
+        // From here on, only what this writer has seen counts. Another one may not have noticed a loss yet.
         let start = self.watch.tail.extent().start;
-        let restorable = self.picture.restorable().map_or(start, |end| end.op);
-        self.list_chunks(start.min(restorable)).await?;
+        self.take_listing(
+            chunks.into_iter().map(|chunk| Chunk { since: chunk.after, ..chunk }).collect(),
+        )?;
         if self.picture.oldest_base().is_some() {
             self.watch.tail.release(self.first_missing());
         } else {
@@ -179,7 +193,7 @@ impl Shipper {
             self.archive.keys.get(newest.key)?;
         }
 
-        self.has_lost_bases |= bases.is_empty() && self.picture.newest_base().is_some();
+        self.has_lost_objects |= bases.is_empty() && self.picture.newest_base().is_some();
         self.picture.set_bases(bases);
         self.compare()?;
 
@@ -188,9 +202,41 @@ impl Shipper {
         self.compare()
     }
 
-    async fn list_chunks(&mut self, from: u64) -> Result<()> {
-        let chunks = self.archive.chunks(self.line, from).await?;
+    /// This also lists the writer's own chunks since the last look, and any of another group among them.
+    async fn list_recent_chunks(&self) -> Result<Vec<Chunk>> {
+        let start = self.watch.tail.extent().start;
+        let restorable = self.picture.restorable().map_or(start, |end| end.op);
+        self.archive.chunks(self.line, start.min(restorable)).await
+    }
 
+    /// An archive that was moved, emptied or unmounted lacks the earliest witnesses, so one request suffices.
+    async fn lost_witness(&self, listed: &[Chunk]) -> Result<Option<Chunk>> {
+        let is_unlisted = |witness: &&Chunk| {
+            !listed.iter().any(|chunk| (chunk.after, chunk.end) == (witness.after, witness.end))
+        };
+        let Some(witness) = self.witnesses.iter().find(is_unlisted) else { return Ok(None) };
+
+        let exists = self.archive.has(&witness.name(self.line)).await?;
+        Ok((!exists).then_some(*witness))
+    }
+
+    /// Believes nothing that it knew of the line. If that has a gap now, a base becomes due.
+    async fn start_over(&mut self, lost: Chunk) -> Result<()> {
+        self.picture.forget_log();
+        self.own_base = None;
+        self.survey().await?;
+        self.witnesses.clear();
+
+        // Pruning deletes only what a base has replaced.
+        if self.picture.newest_base().is_none_or(|base| base.end.op < lost.end.op) {
+            let fault = "has vanished. Check that the archive was not moved or unmounted, and that nothing deletes objects";
+            self.watch.note_damage(&ArchiveError::damaged(&lost.name(self.line), fault));
+            self.has_lost_objects = true;
+        }
+        Ok(())
+    }
+
+    fn take_listing(&mut self, chunks: Vec<Chunk>) -> Result<()> {
         // No one key file could restore a log to which writers with different files have added.
         let base = self.picture.newest_base().map_or(0, |base| base.end.op);
         for chunk in chunks.iter().filter(|chunk| chunk.end.op > base) {
@@ -242,7 +288,7 @@ impl Shipper {
                 end: Point::after(last),
                 after,
                 since: self.picture.since(after),
-                holds_effects: self.config.holds_effects,
+                holds_effects: self.config.holds_effects && self.watch.tail.extent().is_primary,
                 key: self.archive.keys.current().id,
                 bytes: 0,
             };
@@ -253,6 +299,7 @@ impl Shipper {
             };
             self.archive.put(&chunk.name(self.line), encode).await?;
 
+            self.witnesses.push(chunk);
             self.picture.cover(&chunk);
             self.compare()?;
         }

@@ -50,11 +50,13 @@ pub(super) async fn print(
     Ok(())
 }
 
+/// An archive cannot know what its group did after it had stopped writing, so this promises nothing.
 fn beyond_the_end(catalog: &Catalog) -> &'static str {
     if catalog.chunks.last().is_some_and(|chunk| chunk.holds_effects) {
-        "Its last writer made effects wait for it. If all replicas did, no other effect has begun."
+        "Until then, effects waited for it. If any replica has run without --archive-before-effects or with another \
+         path since then, ask the receivers about later ones."
     } else {
-        "Effects did not wait for it, so ask the receivers about any later ones."
+        "Ask the receivers about any later effects."
     }
 }
 
