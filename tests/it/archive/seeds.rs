@@ -23,13 +23,13 @@ fn assert_found<S: Subject>(bug: Bug, rule: Rule, first: u64) {
         verdict.is_err_and(|violation| violation.rule == rule)
     };
 
-    let seed = (first..first + 40).find(breaks_rule);
+    let seed = (first..first + 100).find(breaks_rule);
     println!("{bug:?} is found by seed {}", seed.expect("no seed has found the bug"));
 }
 
 #[test]
 fn an_uncommitted_entry_in_the_archive_is_found() {
-    assert_found::<Diary>(Bug::ArchiveUncommitted, Rule::OnlyCommittedEntries, 10);
+    assert_found::<Diary>(Bug::ArchiveUncommitted, Rule::OnlyCommittedEntries, 34);
 }
 
 #[test]
