@@ -50,7 +50,7 @@ impl Outages for Volume {
 #[ignore = "takes a quarter of a minute: see .ci/run"]
 fn restores_equal_backups_through_kills_and_an_outage() {
     let shop = Shop::new(3);
-    let mut group = Group::start(&shop, ARCHIVE, "");
+    let mut group = Group::start_with_records(&shop, ARCHIVE, "");
     let mut volume = Volume::take_over_the_line(&mut group);
 
     let mut judge = Judge::start(group);

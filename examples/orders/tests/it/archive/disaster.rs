@@ -19,6 +19,9 @@ use vsr_test_support::until;
 const CUSTOMERS: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// A group that has accepted no order for this long is not under load.
+const STALL: Duration = Duration::from_millis(500);
+
 /// The keys of the orders that the group has acknowledged, each with the time of that.
 type Accepted = Vec<(String, Instant)>;
 
@@ -87,8 +90,11 @@ fn kill_under_load(group: &mut Group<'_>, load_time: Duration) -> (Accepted, Ins
         customers.spawn_on(ordering, shop.runtime.handle());
     }
 
+    // The clock decides the moment. Right after an acknowledgement, few requests would be in flight.
     until(|| match &accepted.lock().unwrap()[..] {
-        [(_, first), .., (_, last)] if *last - *first >= load_time => Ok(()),
+        [(_, first), .., (_, last)] if first.elapsed() >= load_time && last.elapsed() < STALL => {
+            Ok(())
+        }
         _ => Err("the group accepts no orders".into()),
     });
     let killed_at = Instant::now();

@@ -1,6 +1,7 @@
 //! The three servers of a shop, with an archive.
 
 use crate::shop::{CURRENT, Shop};
+use orders::domain::{Add, Product};
 use serde_json::Value;
 use std::fs;
 use vsr_test_support::{Process, until};
@@ -27,6 +28,24 @@ impl<'a> Group<'a> {
         };
         group.start_missing();
         group
+    }
+
+    /// Like [`start`](Self::start), but the group gets its archive only after it has applied a result.
+    ///
+    /// An earlier base has the format `vsr-actors`, and so has its restore while the changes fit into memory. That cannot
+    /// be compared with the records of a later backup.
+    pub(super) fn start_with_records(shop: &'a Shop, archive: &str, variables: &str) -> Self {
+        let servers = IDS.map(|id| shop.start(CURRENT, id, ""));
+        for id in IDS {
+            shop.await_ready(id);
+        }
+        shop.await_migration();
+
+        let product = shop.connect().actor::<Product>("first");
+        shop.runtime.block_on(product.invoke(Add { count: 1, cents: 1 })).unwrap().unwrap();
+        drop(servers);
+
+        Self::start(shop, archive, variables)
     }
 
     /// Starts the servers that do not run, and waits until all are ready.

@@ -22,6 +22,7 @@ pub(super) struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
+    /// `group` must come from [`Group::start_with_records`].
     pub(super) fn start(group: Group<'a>) -> Self {
         let load = Load::start(group.shop);
         group.await_archived();

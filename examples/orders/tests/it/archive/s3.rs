@@ -75,7 +75,8 @@ fn over_http_restores_equal_backups() {
     }
 
     let shop = Shop::new(3);
-    let mut judge = Judge::start(Group::start(&shop, &url("orders"), &store.over_http()));
+    let group = Group::start_with_records(&shop, &url("orders"), &store.over_http());
+    let mut judge = Judge::start(group);
     suffer_all_faults(&mut judge, &mut store);
     let group = judge.conclude();
 
@@ -93,7 +94,8 @@ fn over_https_encrypted_restores_equal_backups_through_a_rotation_of_the_key() {
     let shop = Shop::new(3);
     shop.directory.write("archive.key", OLD_KEY);
     let variables = format!("{} ORDERS_ARCHIVE_KEY_FILE=archive.key", store.over_https());
-    let mut judge = Judge::start(Group::start(&shop, &url("shops/orders"), &variables));
+    let group = Group::start_with_records(&shop, &url("shops/orders"), &variables);
+    let mut judge = Judge::start(group);
 
     // All servers must know the new key before one of them writes with it.
     judge.kill_the_primary();
