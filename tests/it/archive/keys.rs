@@ -33,10 +33,11 @@ async fn a_rotation_keeps_the_older_part() {
         assert_eq!(notes_at(&listing, before).await, earlier_notes);
         assert_eq!(notes_at(&listing, between).await, notes_between);
 
-        // From the next base on, the new key suffices.
+        // The new key gets a base at once, from which on it suffices.
         let listing = Listing::of(group.bucket.copy(), keys(&[2])).await.unwrap();
+        assert_eq!(notes_at(&listing, between).await, notes_between);
         assert_eq!(notes_at(&listing, end).await, group.notes().await);
-        assert_says(&refusal(&listing, Cut::Op(before)).await, &["--archive-key-file"]);
+        assert_says(&refusal(&listing, Cut::Op(before - 1)).await, &["--archive-key-file"]);
     }
 }
 
