@@ -47,7 +47,7 @@ impl Outages for Volume {
 }
 
 #[test]
-#[ignore = "takes a quarter of a minute: see .ci/run"]
+#[ignore = "takes up to half a minute: see .ci/run"]
 fn restores_equal_backups_through_kills_and_an_outage() {
     let shop = Shop::new(3);
     let mut group = Group::start_with_records(&shop, ARCHIVE, "");

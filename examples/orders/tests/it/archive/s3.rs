@@ -17,7 +17,7 @@ const WRONG_SECRET: &str = "wrong-secret-key";
 /// Each base has this text, and compression leaves its first occurrence as it is.
 const PLAIN_TEXT: &str = "vsr-records";
 
-/// All that the libraries can log. The replicas' own traces would be gigabytes.
+/// All that the libraries can log. The rest of the replicas' traces would only slow the test down.
 const ALL_LOGS: &str = "RUST_LOG=trace,vsr=info,vsr::archive=trace";
 
 /// The documentation promises this for a healthy store.

@@ -15,6 +15,10 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use object_store::{
+    azure::{AzureAccessKey, AzureAuthorizer, AzureCredential},
+    client::HttpRequestBody,
+};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, time::timeout};
@@ -195,6 +199,31 @@ async fn a_listing_is_right_if_the_server_ignores_the_offset() {
 
     let page = server.store(Azure).list("log", "b").await.unwrap();
     assert_eq!(Vec::from_iter(page.iter().map(|object| &*object.name)), ["c", "d"]);
+}
+
+#[tokio::test]
+async fn the_signature_for_azure_covers_the_offset() {
+    let server = Server::start(|query| listing(&[], 1, &query)).await;
+    let credential = AzureCredential::AccessKey(AzureAccessKey::try_new(SECRET).unwrap());
+
+    // A signature also covers the current second.
+    let (sent, expected) = loop {
+        server.store(Azure).list("log", "0/1").await.unwrap();
+        let sent = server.take_requests().remove(0);
+
+        let url = format!("{}{}", server.endpoint, sent.uri());
+        let mut expected = Request::get(url).body(HttpRequestBody::empty()).unwrap();
+        AzureAuthorizer::new(&credential, "account").authorize(&mut expected);
+        if sent.headers()["date"] == expected.headers()["date"] {
+            break (sent, expected);
+        }
+    };
+
+    assert!(sent.uri().to_string().ends_with("&startFrom=orders%2Flog%2F0%2F1"));
+    assert_eq!(
+        sent.headers().get_all("authorization"),
+        expected.headers().get_all("authorization")
+    );
 }
 
 #[tokio::test]
