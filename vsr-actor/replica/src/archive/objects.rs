@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 /// The name of the counter of requests.
 pub const REQUESTS: &str = "vsr_archive_requests_total";
 
-/// The timeout of a request, plus a second for so many of its bytes.
+/// The timeout of a request, which grows with its size at the slowest rate.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 

@@ -22,7 +22,7 @@ pub(super) async fn prune(archive: &Archive, line: Line, oldest: u64) -> Result<
     let bases = archive.bases(line).await?;
     for base in bases.iter().rev().filter(|base| base.end.time <= oldest) {
         let op = base.end.op + u64::from(Bug::PruneLastBase.is_planted());
-        // The chunk that ends at the base is obsolete too. An idle group would keep its erased data for ever.
+        // The chunk that ends at the base is obsolete too. An idle group would keep its erased data forever.
         let is_obsolete = |kind: &str, name: &str| {
             op_in(name).is_some_and(|own| own < op || own == op && kind == LOG)
         };

@@ -6,7 +6,6 @@ mod commands;
 mod location;
 mod meter;
 pub(crate) mod moment;
-mod restore;
 mod source;
 pub(crate) mod status;
 mod summary;
@@ -15,8 +14,7 @@ mod writing;
 pub(crate) use commands::archive;
 pub(crate) use location::{Location, is_archive};
 pub(crate) use meter::Meter;
-pub(crate) use restore::ArchiveRestore;
-pub(crate) use source::{LineChoice, Source};
+pub(crate) use source::{LineChoice, Opened, Source, quoted};
 pub(crate) use writing::{ArchiveOptions, WriterThread};
 
 #[cfg(not(feature = "buckets"))]

@@ -3,7 +3,7 @@
 use super::{Location, Meter, summary};
 use crate::{
     Program,
-    settings::{ArchiveSettings, OptionsError},
+    settings::{ArchiveSettings, OptionsError, load_alone},
 };
 use std::{error::Error, path::PathBuf};
 use vsr_actor::archive::{Archive, Catalog, Line};
@@ -38,7 +38,7 @@ pub(crate) struct Opened {
 
 impl Source {
     /// Returns the flags as they were given, each after a space.
-    pub(super) fn flags(&self) -> String {
+    pub(crate) fn flags(&self) -> String {
         let flags = [("config", &self.config), ("archive-key-file", &self.archive_key_file)];
         let show = |(name, path): (_, &Option<PathBuf>)| {
             Some(format!(" --{name} {}", quoted(&path.as_ref()?.display())))
@@ -53,7 +53,7 @@ impl Source {
         program: &Program,
     ) -> Result<Opened, Box<dyn Error>> {
         let given = ArchiveSettings::of_command(from, self.archive_key_file);
-        let settings = given.load_alone(self.config, program)?;
+        let settings = load_alone(given, self.config, program)?;
         let Some((location, archive)) = settings.open()? else {
             let reason = "which archive? Give --from with its directory or URL, or --config with a replica's file";
             return Err(OptionsError::Archive { reason: reason.into() }.into());
@@ -117,6 +117,6 @@ impl Opened {
 }
 
 /// Returns a word for a shell.
-pub(super) fn quoted(text: &dyn std::fmt::Display) -> String {
+pub(crate) fn quoted(text: &dyn std::fmt::Display) -> String {
     format!("'{}'", text.to_string().replace('\'', r"'\''"))
 }

@@ -9,11 +9,11 @@ pub(crate) use serving::{MakeEffects, Serving, with_effects, with_gateway_flags}
 use crate::{
     AdminClient, AdminError, Program,
     admin::await_activation,
-    archive::{ArchiveRestore, archive},
+    archive::archive,
     backup,
     machine::App,
     members::{MemberChange, UNKNOWN_CHANGE},
-    offline::{self, ForceFlags, Restore},
+    offline::{self, ArchiveRestore, ForceFlags, Restore},
     process::{self, Level, StopSignal},
     program::print,
     progress,

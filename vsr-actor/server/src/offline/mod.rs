@@ -1,11 +1,13 @@
 //! `inspect`, `force` and `restore`: commands for the directory of a stopped replica.
 
 mod force;
+mod from_archive;
 mod inspect;
 mod restore;
 mod survivors;
 
 pub(crate) use force::ForceFlags;
+pub(crate) use from_archive::ArchiveRestore;
 pub use inspect::inspect;
 pub(crate) use restore::restore;
 

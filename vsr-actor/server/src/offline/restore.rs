@@ -1,8 +1,8 @@
 //! `restore` and `force --from`: create a new group from an archive, a backup or a copy.
 
-use super::{OfflineError, Restore, confirm, print, with_history};
+use super::{ArchiveRestore, OfflineError, Restore, confirm, print, with_history};
 use crate::{
-    archive::{ArchiveRestore, is_archive},
+    archive::is_archive,
     backup::{input_path, is_stream},
     machine::App,
     progress,

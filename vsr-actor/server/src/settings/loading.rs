@@ -1,7 +1,7 @@
 //! Completes flags from the environment and the configuration file.
 
 use super::{
-    ArchiveSettings, Layer, OptionsError, Settings, paths,
+    Layer, OptionsError, Settings, paths,
     redact::{redact, redact_entry},
     service_links::{Variables, is_of_service},
 };
@@ -83,25 +83,19 @@ impl Settings {
     }
 }
 
-impl ArchiveSettings {
-    /// Completes the flags of a command from the environment and a replica's file, whose other keys it ignores.
-    pub(crate) fn load_alone(
-        self,
-        config: Option<PathBuf>,
-        program: &Program,
-    ) -> Result<Self, OptionsError> {
-        let given = self.over(from_variables(program, &|name| env::var_os(name))?);
-        let mut in_file = Self::default();
-        Settings { config, ..Settings::default() }.complete(
-            program,
-            Settings::over,
-            |mut table| {
-                in_file = Self::deserialize(Deserializer::from(take_keys::<Self>(&mut table)))?;
-                Ok(Settings::default())
-            },
-        )?;
-        Ok(given.over(in_file))
-    }
+/// Completes the flags of a command from the environment and a replica's file, whose other keys it ignores.
+pub(crate) fn load_alone<T: Layer>(
+    flags: T,
+    config: Option<PathBuf>,
+    program: &Program,
+) -> Result<T, OptionsError> {
+    let given = flags.over(from_variables(program, &|name| env::var_os(name))?);
+    let mut in_file = T::default();
+    Settings { config, ..Settings::default() }.complete(program, Settings::over, |mut table| {
+        in_file = T::deserialize(Deserializer::from(take_keys::<T>(&mut table)))?;
+        Ok(Settings::default())
+    })?;
+    Ok(given.over(in_file))
 }
 
 fn parse_file(

@@ -26,6 +26,7 @@ pub use error::OptionsError;
 pub use flags::Settings;
 pub(crate) use gateway::GatewaySettings;
 pub use layer::Layer;
+pub(crate) use loading::load_alone;
 pub use loading::refuse_empty_variable;
 pub use options::Options;
 pub(crate) use peers::cluster_of;

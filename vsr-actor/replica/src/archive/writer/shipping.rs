@@ -18,7 +18,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 /// Listings are billed like writes, so an idle group makes few (A10).
 const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// A start first lists the chunks of so many last operations, whose names usually say enough about the rest.
+/// A start first lists the chunks of this many recent operations, whose names usually say enough about the rest.
 const FIRST_LOOK_OPS: u64 = 500;
 
 /// A primary soon has all that is committed. An archive that stays ahead of it is another group's.

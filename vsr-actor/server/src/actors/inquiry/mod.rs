@@ -30,7 +30,7 @@ pub(crate) enum Inquiry {
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
-        /// Begins with the version at this operation, at this time, or so long ago, such as 1h. Default: the beginning
+        /// Begins with the version at this operation, this time, or this age, such as 1h. Default: the beginning
         /// of the archive.
         #[arg(long, value_name = "TIME|OP|AGE", value_parser = parse_start)]
         since: Option<Cut>,

@@ -18,7 +18,7 @@ use std::{fmt, io::Read, mem};
 pub struct Departure {
     /// When it was requested, in nanoseconds since the Unix epoch. `None` if format 1 has stored it.
     pub time: Option<u64>,
-    /// Who has requested it.
+    /// The actor that has requested it.
     pub actor: ActorId,
     /// The name of the effect or the step.
     pub name: String,

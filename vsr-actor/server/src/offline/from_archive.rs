@@ -1,13 +1,9 @@
 //! The part of `restore` that reads an archive.
 
-use super::{
-    LineChoice, Source,
-    moment::parse_cut,
-    source::{Opened, quoted},
-};
+use super::OfflineError;
 use crate::{
+    archive::{LineChoice, Opened, Source, moment::parse_cut, quoted},
     machine::App,
-    offline::OfflineError,
     settings::{OptionsError, restore_memory_budget},
 };
 use std::{error::Error, fmt, path::Path};
@@ -32,7 +28,7 @@ pub(crate) struct ArchiveRestore {
 }
 
 /// A restore whose cut the archive reaches.
-pub(crate) struct Prepared {
+pub(super) struct Prepared {
     opened: Opened,
     catalog: Catalog,
     cut: Cut,
@@ -42,11 +38,11 @@ pub(crate) struct Prepared {
 
 impl ArchiveRestore {
     /// Returns whether a flag was given that makes no sense for a backup.
-    pub(crate) fn is_given(&self) -> bool {
+    pub(super) fn is_given(&self) -> bool {
         *self != Self::default()
     }
 
-    pub(crate) async fn prepare(self, app: &App, from: &Path) -> Result<Prepared, OfflineError> {
+    pub(super) async fn prepare(self, app: &App, from: &Path) -> Result<Prepared, OfflineError> {
         let source_flags = self.source.flags();
         let opened = self.source.open(Some(from.into()), &app.program).await.map_err(offline)?;
         let catalog = opened.catalog(self.line).await.map_err(offline)?;
@@ -56,12 +52,12 @@ impl ArchiveRestore {
 }
 
 impl Prepared {
-    pub(crate) fn print(&self, text: &str) {
+    pub(super) fn print(&self, text: &str) {
         self.opened.meter.suspend(|| crate::program::print(text));
     }
 
     /// `cluster` chooses the new cluster id, given the original one.
-    pub(crate) async fn run(
+    pub(super) async fn run(
         self,
         app: &App,
         log: &FileLog,
@@ -87,7 +83,7 @@ impl Prepared {
     }
 
     /// Says how to find the effects that the new group does not know.
-    pub(crate) fn advice_on_effects(&self) -> String {
+    pub(super) fn advice_on_effects(&self) -> String {
         let Self { opened, catalog, cut, source_flags } = self;
         let after = match cut {
             Cut::Op(op) => op.to_string(),
