@@ -72,29 +72,104 @@ async fn a_group_keeps_its_line_while_all_its_disks_are_replaced() {
     assert_eq!(notes_at(&listing, end).await, group.notes().await);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_newcomer_whose_listing_lacks_the_marks_starts_no_second_line() {
-    let mut group = found().await;
-    group.weather.send_replace(Weather { staleness: 1000 * HOUR, ..Weather::default() });
+/// Listings then show none of the group's objects.
+fn outdated_listings() -> Weather {
+    Weather { staleness: 1000 * HOUR, ..Weather::default() }
+}
 
-    // A new line is named after the lowest incarnation, so it differs once that has gone.
+async fn start_in(weather: Weather) -> ArchivedGroup<Diary> {
+    let mut group = ArchivedGroup::new(Settings::default(), Bucket::default(), Random(1));
+    group.weather.send_replace(weather);
+    group.start_all().await;
+    group
+}
+
+/// A new line is named after the lowest incarnation, so it differs once that has gone.
+async fn replace_lowest_incarnation(group: &mut ArchivedGroup<Diary>) {
     let members = group.primary().await.members().now.members;
     let lowest = members.iter().min_by_key(|member| member.incarnation.0).unwrap();
     group.replace_disk(lowest.id).await;
-    sleep(10 * SECOND).await;
+}
+
+async fn assert_one_line_once_the_store_works(group: &ArchivedGroup<Diary>) {
     group.weather.send_replace(Weather::default());
-    call_slowly(&group, 2).await;
+    call_slowly(group, 2).await;
+    sleep(MINUTE).await;
 
     let listing = group.archived().await;
     assert_eq!(listing.archive.lines().await.unwrap().len(), 1);
-    assert_eq!(group.report(lowest.id).line, Some(listing.catalog.line));
+    assert!(group.reports().iter().all(|report| report.line == Some(listing.catalog.line)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_newcomer_whose_listing_lacks_the_marks_starts_no_second_line() {
+    let mut group = found().await;
+    group.weather.send_replace(outdated_listings());
+
+    replace_lowest_incarnation(&mut group).await;
+    sleep(10 * SECOND).await;
+    assert_one_line_once_the_store_works(&group).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_whose_first_listing_lacks_the_marks_starts_no_second_line() {
+    let mut group = found().await;
+    replace_lowest_incarnation(&mut group).await;
+
+    group.weather.send_replace(outdated_listings());
+    for id in group.running() {
+        group.crash(id).await;
+    }
+    group.start_all().await;
+    sleep(10 * SECOND).await;
+    assert_one_line_once_the_store_works(&group).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_marks_begins_again_when_the_members_change() {
+    let mut group = start_in(outdated_listings()).await;
+    sleep(20 * SECOND).await;
+
+    replace_lowest_incarnation(&mut group).await;
+    sleep(20 * SECOND).await;
+    assert_one_line_once_the_store_works(&group).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_whose_marks_could_not_be_written_is_not_started_after_a_change_of_members() {
+    let mut group = start_in(Weather { forbids_writes: true, ..Weather::default() }).await;
+    sleep(MINUTE).await;
+
+    replace_lowest_incarnation(&mut group).await;
+    sleep(MINUTE).await;
+    assert_one_line_once_the_store_works(&group).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_group_starts_its_line_at_once() {
+    let group = start_in(Weather::default()).await;
+    let end = group.call().await;
+
+    sleep(2 * SECOND).await;
+    assert_eq!(group.listing().await.unwrap().end(), end);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_store_counts_towards_the_wait_for_marks() {
+    let mut group =
+        start_in(Weather { outage: Some(Outage::Refusing), ..Weather::default() }).await;
+    replace_lowest_incarnation(&mut group).await;
+    let end = group.call().await;
+    sleep(MINUTE).await;
+
+    group.weather.send_replace(Weather::default());
+    sleep(10 * SECOND).await;
+    assert_eq!(group.listing().await.unwrap().end(), end);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_backup_replicas_start_the_line_if_the_primary_cannot() {
-    let mut group = ArchivedGroup::<Diary>::new(Settings::default(), Bucket::default(), Random(1));
-    group.weather.send_replace(Weather { outage: Some(Outage::Refusing), ..Weather::default() });
-    group.start_all().await;
+    let group = start_in(Weather { outage: Some(Outage::Refusing), ..Weather::default() }).await;
 
     let outage = Some(Outage::Of(group.primary().await.id()));
     group.weather.send_replace(Weather { outage, ..Weather::default() });

@@ -32,6 +32,7 @@ pub(crate) struct Weather {
     pub(crate) staleness: Duration,
     /// Credentials often lack this right, as a guard against intruders.
     pub(crate) forbids_deletions: bool,
+    pub(crate) forbids_writes: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -113,6 +114,10 @@ impl Access {
 #[async_trait]
 impl Store for Access {
     async fn put(&self, name: &str, object: Bytes) -> Result<(), ArchiveError> {
+        if self.weather.borrow().forbids_writes {
+            return Err(ArchiveError::new(Cause::Refused, "writes are forbidden"));
+        }
+
         let bucket = self.bucket.clone();
         let name = name.to_owned();
         self.send(async move { bucket.put(&name, object).await }).await

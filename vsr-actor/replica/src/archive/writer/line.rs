@@ -12,13 +12,14 @@ use vsr_core::Membership;
 
 #[derive(Default)]
 pub(super) struct Marks {
+    /// `None` until this writer has put a mark. Until then, the others may start another line.
     line: Option<Line>,
     /// The incarnations whose marks this writer has put.
     written: BTreeSet<u64>,
     /// When it put the first of them.
     written_at: Option<Instant>,
-    /// When a listing first had no mark of the group, and the incarnations of that time.
-    first_miss: Option<(Instant, BTreeSet<u64>)>,
+    /// The line that this writer would start, and since when that has been so.
+    candidate: Option<(Line, Instant)>,
 }
 
 impl Marks {
@@ -31,40 +32,44 @@ impl Marks {
         membership: &Membership,
         is_primary: bool,
     ) -> Result<Option<Line>> {
-        let own: BTreeSet<u64> =
-            membership.everybody().map(|member| member.incarnation.0).collect();
-        let Some(&lowest) = own.first() else { return Ok(None) };
-
-        let line = match (self.line, membership.history()) {
-            (Some(line), _) => line,
-            (None, Some(history)) => Line(history.id()),
-            (None, None) => {
-                let marks = archive.marks().await?;
-                let known = marks.into_iter().find(|(_, incarnation)| own.contains(incarnation));
-                match known {
-                    Some((line, _)) => line,
-                    None if self.may_start_line(&own, is_primary) => Line(lowest),
-                    None => return Ok(None),
-                }
-            }
+        let line = match self.line.or(membership.history().map(|history| Line(history.id()))) {
+            Some(line) => Some(line),
+            None => self.find_or_start(archive, membership, is_primary).await?,
         };
-        self.line = Some(line);
+        let Some(line) = line else { return Ok(None) };
 
-        for incarnation in own {
+        for incarnation in incarnations(membership) {
             if !self.written.contains(&incarnation) {
                 archive.put_marker(&line.mark(incarnation)).await?;
+                self.line = Some(line);
                 self.written.insert(incarnation);
                 self.written_at.get_or_insert_with(Instant::now);
             }
         }
-        Ok(Some(line))
+        Ok(self.line)
     }
 
-    /// The listing may be outdated, and a replica that has just joined would then start a second line. It joins as a
-    /// backup replica, and the members change again if it takes the primary's seat.
-    fn may_start_line(&mut self, own: &BTreeSet<u64>, is_primary: bool) -> bool {
-        let (since, earlier) = self.first_miss.get_or_insert_with(|| (Instant::now(), own.clone()));
-        is_primary && earlier == own || since.elapsed() >= LISTING_DELAY_MAX
+    /// A new line is named after the lowest incarnation, so writers that know the same members start the same one.
+    ///
+    /// Earlier members may have started another, which the listing still lacks. So a writer first waits until that
+    /// one must be listed. Only the founders had no predecessors, and a backup replica may not know that they have gone.
+    async fn find_or_start(
+        &mut self,
+        archive: &Archive,
+        membership: &Membership,
+        is_primary: bool,
+    ) -> Result<Option<Line>> {
+        let own = incarnations(membership);
+        let Some(new_line) = own.first().copied().map(Line) else { return Ok(None) };
+
+        self.candidate.take_if(|(line, _)| *line != new_line);
+        let (_, since) = self.candidate.get_or_insert_with(|| (new_line, Instant::now()));
+        let has_waited = since.elapsed() >= LISTING_DELAY_MAX;
+        let may_start = has_waited || (is_primary && are_founders(membership));
+
+        let marks = archive.marks().await?;
+        let known = marks.into_iter().find(|(_, incarnation)| own.contains(incarnation));
+        Ok(known.map(|(line, _)| line).or(may_start.then_some(new_line)))
     }
 
     /// Makes the next round write the marks again, because the line may have been deleted.
@@ -79,4 +84,13 @@ impl Marks {
             self.forget();
         }
     }
+}
+
+fn incarnations(membership: &Membership) -> BTreeSet<u64> {
+    membership.everybody().map(|member| member.incarnation.0).collect()
+}
+
+/// A group whose state machine has versions chooses one in its first operation, which ends the first epoch (R14).
+fn are_founders(membership: &Membership) -> bool {
+    membership.epoch.0 == 0 || (membership.since.0 == 1 && membership.version > 0)
 }
