@@ -49,10 +49,14 @@ impl Marks {
         Ok(self.line)
     }
 
-    /// A new line is named after the lowest incarnation, so writers that know the same members start the same one.
+    /// Returns the line that has a mark of a member, or else a new one. Returns `None` while it is too early to tell.
     ///
-    /// Earlier members may have started another, which the listing still lacks. So a writer first waits until that
-    /// one must be listed. Only the founders had no predecessors, and a backup replica may not know that they have gone.
+    /// A new line is named after the lowest incarnation, so writers that know the same members start the same one.
+    /// If that incarnation has just changed, the earlier members may have started a line that no listing shows yet.
+    /// So a writer waits for `LISTING_DELAY_MAX` before it starts one.
+    ///
+    /// The founders had no earlier members, so their primary does not wait. A backup replica does, because it may
+    /// have missed a change of members.
     async fn find_or_start(
         &mut self,
         archive: &Archive,
@@ -90,7 +94,9 @@ fn incarnations(membership: &Membership) -> BTreeSet<u64> {
     membership.everybody().map(|member| member.incarnation.0).collect()
 }
 
-/// A group whose state machine has versions chooses one in its first operation, which ends the first epoch (R14).
+/// Returns whether the group has had no reconfiguration, except the choice of its first version (R14).
+///
+/// That choice is operation 1, so most new groups leave epoch 0 at once.
 fn are_founders(membership: &Membership) -> bool {
     membership.epoch.0 == 0 || (membership.since.0 == 1 && membership.version > 0)
 }
