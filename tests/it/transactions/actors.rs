@@ -209,6 +209,7 @@ impl<'a> Handler<'a> {
                 let id = cx.start_effect(Errand(self.stage.ticket(script)));
                 self.seen.add(Place::from(id));
             }
+            Step::QueueStart(payout) => cx.start(payout.key(), payout),
             Step::Refuse => return Err(self.seen.refusal()),
             Step::Panic => panic_quietly(),
             Step::Hang if self.stage.hang_once(self.script) => panic_quietly(),
@@ -235,6 +236,13 @@ impl<'a> Handler<'a> {
                 _ = catch_unwind(AssertUnwindSafe(|| self.invoke(tx, to, script)))
             }
             Step::Read(key) => self.seen.add(disk::with_faults(|| tx.state::<Cell>(key)).value),
+            Step::Exists(key) => self.seen.add(disk::with_faults(|| tx.exists::<Cell>(key))),
+            Step::TryStart(payout) => {
+                let started = disk::with_faults(|| tx.try_start(payout.key(), payout));
+                self.seen.add(started.map_err(|taken| taken.key));
+            }
+            #[expect(deprecated, reason = "it must keep working")]
+            Step::QueueStart(payout) => tx.start(payout.key(), payout),
             Step::Count => self.seen.add(disk::with_faults(|| tx.invoke(TALLY, Count))),
             Step::Dawdle(to, script) => {
                 // This stopwatch starts after that of the transaction, so it never runs out first.

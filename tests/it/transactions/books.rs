@@ -5,6 +5,7 @@ use crate::{
     contents::{Contents, script_in},
     judge::{Verdict, ensure, same, violation},
     model::{Draft, Event, Message, Origin, Prediction, Setting, World, predict},
+    payouts::Payout,
     script::{Fault, Outcome, Place, ScriptId},
     stage::Stage,
     workflows::Trip,
@@ -27,6 +28,8 @@ pub(crate) struct Books<'a> {
     effects_max: Option<usize>,
     /// The effects that wait for an operator. They have their own room, so they do not count towards `effects_max`.
     pub(crate) failed_effects: usize,
+    /// The same for the turns of payouts, which `effects_max` limits separately.
+    pub(crate) failed_turns: usize,
     world: World,
     /// Each with a text that its reason must contain.
     pub(crate) dead_letters: Vec<(Message, String)>,
@@ -53,6 +56,7 @@ impl<'a> Books<'a> {
             stage,
             effects_max,
             failed_effects: 0,
+            failed_turns: 0,
             world: World::default(),
             dead_letters: Vec::new(),
             cured: BTreeSet::new(),
@@ -73,6 +77,11 @@ impl<'a> Books<'a> {
 
     pub(crate) fn outcomes_of(&self, script: ScriptId) -> &[Outcome] {
         self.outcomes.get(&script).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the input that has taken a key.
+    pub(crate) fn payout(&self, number: u32) -> Option<Payout> {
+        self.world.starts.started.get(&number).map(|(payout, _)| *payout)
     }
 
     /// Follows one result. If that is a call's, `reply` returns what the group has replied.
@@ -97,6 +106,9 @@ impl<'a> Books<'a> {
                 Decision::Handle { .. } if callees_left > 0 && !takes_message => callees_left -= 1,
                 Decision::Handle { actor, .. } if actor.type_name() == Trip::NAME => {
                     takes_message = false
+                }
+                Decision::Handle { actor, position, .. } if actor.type_name() == Payout::NAME => {
+                    self.follow_payout(&actor, position.into(), std::mem::take(&mut takes_message))?
                 }
                 Decision::Handle { actor, position, paused } => {
                     let call = call.take();
@@ -130,6 +142,17 @@ impl<'a> Books<'a> {
         Ok(())
     }
 
+    /// No client calls a payout, so it handles a message or its timer.
+    fn follow_payout(&mut self, actor: &ActorId, place: Place, takes_message: bool) -> Verdict {
+        let number = Payout::number_in(actor.key());
+        let starts = &mut self.world.starts;
+        let situation =
+            if takes_message { starts.deliver(number, place) } else { starts.expire(number) };
+
+        self.stage.count(situation.ok_or_else(|| violation("payout without a cause", actor))?);
+        Ok(())
+    }
+
     fn follow_other(&mut self, decision: Decision) -> Verdict {
         match decision {
             Decision::WaitForPause(actor, paused) => {
@@ -158,15 +181,20 @@ impl<'a> Books<'a> {
                 });
             }
             Decision::FinishEffect(id) => {
-                self.world.queue.extend(self.world.effects.remove(&id.into()))
+                self.world.queue.extend(self.world.effects.remove(&id.into()));
+                self.world.starts.finish_turn(id.into());
             }
             Decision::RetryDeadLetters => {
                 for (message, _) in self.dead_letters.drain(..) {
                     self.stage.count("dead letter retried");
                     self.world.queue.push(message);
                 }
+                self.world.starts.retry_dead_letters();
             }
-            Decision::DiscardDeadLetters => self.dead_letters.clear(),
+            Decision::DiscardDeadLetters => {
+                self.dead_letters.clear();
+                self.world.starts.dead_letters.clear();
+            }
             _ => {}
         }
         Ok(())
@@ -251,7 +279,7 @@ impl<'a> Books<'a> {
 
         // A call also leaves the room to actors that wait for it, and sends them no more messages.
         let adds_work = |draft: &Draft| {
-            self.adds_effect(draft) || draft.world.queue.len() > self.world.queue.len()
+            self.adds_effect(draft) || draft.payouts > 0 || self.adds_message(draft)
         };
         let stores = predicted.committed.is_some() || has_key && predicted.outcome.is_ok();
         let has_reason = match limit.as_str() {
@@ -300,18 +328,27 @@ impl<'a> Books<'a> {
         draft.world.effects.len() > self.world.effects.len()
     }
 
+    fn adds_message(&self, draft: &Draft) -> bool {
+        let queued = |world: &World| world.queue.len() + world.starts.queued().count();
+        queued(&draft.world) > queued(&self.world)
+    }
+
     fn lacks_room_for_effects(&self, predicted: &Prediction) -> bool {
-        self.effects_max.is_some_and(|max| self.world.effects.len() >= max + self.failed_effects)
-            && predicted.committed.as_ref().is_some_and(|draft| self.adds_effect(draft))
+        let (Some(max), Some(draft)) = (self.effects_max, &predicted.committed) else {
+            return false;
+        };
+        let are_effects_full = self.world.effects.len() >= max + self.failed_effects;
+        let are_turns_full = self.world.starts.turns.len() >= max + self.failed_turns;
+        are_effects_full && self.adds_effect(draft) || are_turns_full && draft.payouts > 0
     }
 
     /// Whether any actor would be created or grow, although the primary knows that its disk is full.
     fn lacks_space(&self, predicted: &Prediction) -> bool {
-        let mut cells = predicted.committed.iter().flat_map(|draft| &draft.world.cells);
-        self.stage.notes().times_without_space.contains(&self.now)
-            && cells.any(|(key, new)| {
-                self.world.cells.get(key).is_none_or(|old| old.padding < new.padding)
-            })
+        let Some(draft) = &predicted.committed else { return false };
+        let grows = draft.world.cells.iter().any(|(key, new)| {
+            self.world.cells.get(key).is_none_or(|old| old.padding < new.padding)
+        });
+        self.stage.notes().times_without_space.contains(&self.now) && (grows || draft.payouts > 0)
     }
 
     /// Replicas measure their disks only now and then, so they may still refuse work when there is room again.

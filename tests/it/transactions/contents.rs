@@ -5,11 +5,12 @@ use crate::{
     group::Types,
     judge::{Verdict, same},
     model::{CellState, Message, World},
+    payout_contents::{PayoutContents, is_for_payout},
     script::{Place, ScriptId},
 };
 use std::collections::BTreeMap;
 use vsr_actor::actors::{
-    Actor, Actors, Encoded,
+    Actor, Actors, DeadLetter, Encoded,
     inject::{View, actor_id},
 };
 
@@ -24,6 +25,7 @@ pub(crate) struct Contents {
     dead_letters: Vec<Addressed>,
     /// The queued messages and dead letters of each receiver, in order.
     undelivered: Vec<Addressed>,
+    pub(crate) payouts: PayoutContents,
 }
 
 impl Contents {
@@ -39,6 +41,7 @@ impl Contents {
             effects: world.effects.iter().map(|(id, result)| (*id, addressed(result))).collect(),
             undelivered: by_receiver(world.queue.iter().map(addressed).chain(dead_letters.clone())),
             dead_letters,
+            payouts: PayoutContents::of_model(&world.starts),
         }
     }
 
@@ -51,8 +54,8 @@ impl Contents {
             let Errand(ticket) = pending.effect.decode().expect("cells have no other effect");
             (pending.id.into(), (pending.actor.key().into(), ticket.script))
         });
-        let letters =
-            view.dead_letters().map(|letter| (letter.to.key().into(), script_in(&letter.message)));
+        let letters = letters_of_scripts(view)
+            .map(|letter| (letter.to.key().into(), script_in(&letter.message)));
         let undelivered = actors
             .undelivered::<Cell>()
             .map(|(key, message)| (key.into(), Ticket::of(message).script));
@@ -63,6 +66,7 @@ impl Contents {
             effects: effects.collect(),
             dead_letters: letters.collect(),
             undelivered: by_receiver(undelivered),
+            payouts: PayoutContents::of_replica(actors),
         }
     }
 
@@ -70,8 +74,14 @@ impl Contents {
         same("dead letters", &self.dead_letters, &expected.dead_letters)?;
         same("effects", &self.effects, &expected.effects)?;
         same("actors", (&self.cells, self.tally), (&expected.cells, expected.tally))?;
-        same("messages", &self.undelivered, &expected.undelivered)
+        same("messages", &self.undelivered, &expected.undelivered)?;
+        self.payouts.check(&expected.payouts)
     }
+}
+
+/// Returns all dead letters but those of payouts, which are compared on their own.
+pub(crate) fn letters_of_scripts(view: View<'_>) -> impl Iterator<Item = &DeadLetter> {
+    view.dead_letters().filter(|letter| !is_for_payout(letter))
 }
 
 pub(crate) fn script_in(message: &Encoded) -> ScriptId {

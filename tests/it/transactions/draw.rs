@@ -2,6 +2,7 @@
 
 use crate::{
     model::{BYTES_MAX, CALLS_MAX, DEPTH_MAX, OUTPUTS_MAX},
+    payouts::Payout,
     script::{Key, ScriptId, Step, Step::*},
     stage::Stage,
     workflows::{Leg, Trip},
@@ -19,14 +20,23 @@ const CHAIN: [Key; DEPTH_MAX + 1] = ["m", "n", "o", "p", "q", "r", "s", "t", "u"
 const LARGE: Key = "z";
 const LARGE_BYTES: usize = 900_000;
 
+/// An actor that is deleted as often as it is stored.
+const FLEETING: Key = "y";
+
 const TIMERS: [&str; 2] = ["one", "two"];
 
 pub(crate) struct Author {
     pub(crate) stage: Arc<Stage>,
     pub(crate) random: Random,
+    /// How many numbers of payouts it has drawn.
+    pub(crate) payouts: u32,
 }
 
 impl Author {
+    pub(crate) fn new(stage: Arc<Stage>, random: Random) -> Self {
+        Self { stage, random, payouts: 0 }
+    }
+
     pub(crate) fn transaction(&self, steps: impl Into<Vec<Step>>) -> ScriptId {
         self.stage.add_script(true, steps.into())
     }
@@ -52,6 +62,10 @@ impl Author {
             2 | 3 => self.near_depth_limit(),
             4 | 5 => self.near_outputs_limit(key),
             6..=10 => self.rival_timers(key),
+            11..=14 => self.rival_starts(key),
+            15 | 16 => self.start_behind_a_message(key),
+            17..=20 => self.start_before_ending(key),
+            21..=24 => self.changing_existence(key),
             _ => self.script(&[key], depth),
         }
     }
@@ -73,6 +87,8 @@ impl Author {
                     let inner = self.steps(running, depth - 1, true);
                     TryDirectly(self.transaction(inner))
                 }
+                7 if self.one_in(4) => self.start(is_transaction),
+                8 if is_transaction && self.one_in(4) => Exists(self.random.pick(&KEYS)),
                 _ => self.own_change(),
             });
         }
@@ -122,17 +138,91 @@ impl Author {
         }
     }
 
+    fn start(&mut self, is_transaction: bool) -> Step {
+        let number = if self.one_in(3) { self.new_number() } else { self.earlier_number() };
+        let payout = self.payout(number);
+        if is_transaction && !self.one_in(3) { TryStart(payout) } else { QueueStart(payout) }
+    }
+
+    /// The amounts are few, so that two starts often have an equal input.
+    fn payout(&mut self, number: u32) -> Payout {
+        Payout { number, cents: self.random.below(3) }
+    }
+
+    fn new_number(&mut self) -> u32 {
+        self.payouts += 1;
+        self.payouts - 1
+    }
+
+    /// The latest payouts may still be queued or running, and most others have expired.
+    pub(crate) fn earlier_number(&mut self) -> u32 {
+        let latest = self.random.pick(&[2, self.payouts + 1]);
+        self.payouts.saturating_sub(1 + self.random.below(latest.into()) as u32)
+    }
+
+    /// Starts a payout twice in one transaction.
+    fn rival_starts(&mut self, key: Key) -> ScriptId {
+        let number = self.new_number();
+        let [first, second] =
+            [(); 2].map(|()| self.random.pick(&[TryStart, QueueStart])(self.payout(number)));
+
+        let other = self.key_except(&[key]);
+        let steps = match self.random.below(3) {
+            0 => [first, second, Store],
+            1 => [Invoke(other, self.transaction([first])), second, Store],
+            _ => [first, Invoke(other, self.transaction([second])), Store],
+        };
+        self.transaction(steps)
+    }
+
+    /// Queues a start behind a message whose transaction tries to take the same key.
+    fn start_behind_a_message(&mut self, key: Key) -> ScriptId {
+        let number = self.new_number();
+        let [queued, overtaking] = [(); 2].map(|()| self.payout(number));
+        let rival = self.transaction([TryStart(overtaking), Store]);
+        let send = Send(self.key_except(&[key]), rival);
+        self.message([send, QueueStart(queued)])
+    }
+
+    /// Starts a payout in a nested transaction whose callee may then refuse or fail, and tries its key again.
+    fn start_before_ending(&mut self, key: Key) -> ScriptId {
+        let number = self.new_number();
+        let nested = self.key_except(&[key]);
+        let ending = self.random.pick(&[Store, Refuse, Refuse, Panic]);
+        let callee = Invoke(self.key_except(&[key, nested]), self.message([ending]));
+
+        let first = TryStart(self.payout(number));
+        let script = self.transaction([first, callee]);
+        let call =
+            self.random.pick(&[Invoke(nested, script), Try(nested, script), TryDirectly(script)]);
+        let second = TryStart(self.payout(number));
+        self.transaction([call, second, Store])
+    }
+
+    /// Asks for a callee that is created or deleted, and perhaps rolled back. The callee asks for both running actors.
+    fn changing_existence(&mut self, key: Key) -> ScriptId {
+        let other = if self.one_in(3) { self.key_except(&[key]) } else { FLEETING };
+        let change = self.random.pick(&[Store, Delete]);
+        let ending = self.random_ending();
+        let callee = self.transaction([Exists(other), Exists(key), change, ending]);
+        self.transaction([Exists(other), Try(other, callee), Exists(other), Store])
+    }
+
     /// Returns a limit, or one more.
     fn near(&mut self, limit: usize) -> usize {
         limit + usize::from(self.one_in(2))
     }
 
-    /// The reads of a callee count even if it is rolled back.
+    /// The reads of a callee count even if it is rolled back. A start counts as two, and as one if it refuses.
     fn near_calls_limit(&mut self, key: Key) -> ScriptId {
-        let mut reads = vec![Read(LARGE); self.near(CALLS_MAX) - 2];
+        let mut reads = vec![Read(LARGE); self.near(CALLS_MAX) - 6];
         reads.push(self.random_ending());
         let callee = self.key_except(&[key]);
-        self.transaction([Try(callee, self.transaction(reads)), Count, Store])
+        let reading = Try(callee, self.transaction(reads));
+
+        let number = self.new_number();
+        let start = TryStart(self.payout(number));
+        self.transaction([reading, Count, Exists(callee), start, start, Store])
     }
 
     fn near_bytes_limit(&mut self) -> ScriptId {
@@ -143,8 +233,15 @@ impl Author {
     }
 
     fn near_depth_limit(&mut self) -> ScriptId {
-        let chain = &CHAIN[..self.near(DEPTH_MAX)];
-        let innermost = self.message([Delete]);
+        let depth = self.near(DEPTH_MAX);
+        let (chain, innermost) = if self.one_in(3) {
+            // A payout is a callee too.
+            let number = self.new_number();
+            let start = TryStart(self.payout(number));
+            (&CHAIN[..depth - 1], self.transaction([start, Delete]))
+        } else {
+            (&CHAIN[..depth], self.message([Delete]))
+        };
         chain.iter().fold(innermost, |callee, key| {
             self.transaction([Invoke(key, callee), Publish(0), Delete])
         })
@@ -212,7 +309,7 @@ impl Author {
     fn leg(&mut self) -> Leg {
         let key = self.random.pick(&KEYS);
         let change = Invoke(self.key_except(&[key]), self.message([Store]));
-        let mut steps = vec![change.clone()];
+        let mut steps = vec![change];
         if !self.one_in(3) {
             steps.extend(self.steps(&[key], 2, true));
         }

@@ -7,6 +7,7 @@ use crate::{
     judge::{Verdict, violation},
     model::OUTPUTS_MAX,
     observations::Observation,
+    payouts::{Payout, run_payout},
     script::Place,
     stage::Stage,
     workflows::{Trip, run_trip},
@@ -29,7 +30,7 @@ use vsr_actor::{
 use vsr_core::{ClusterId, Write, WriteId};
 use vsr_test_support::ReplicaNetwork;
 
-pub(crate) type Types = (Cell, Tally, Run<Trip>);
+pub(crate) type Types = (Cell, Tally, Run<Trip>, Run<Payout>);
 
 /// How often a condition is polled before the group counts as stuck.
 const POLLS_MAX: u32 = 3000;
@@ -175,8 +176,8 @@ impl Group {
         let started = self.network.try_start_in(&mut tasks, id_of(host), builder).await;
         let replica =
             started.map_err(|error| violation("replica stopped", format!("{error:?}")))?;
-        tasks
-            .spawn(Effects::new().on(run_errand).workflow(run_trip).run(replica.clone()).map(drop));
+        let effects = Effects::new().on(run_errand).workflow(run_trip).saga(run_payout);
+        tasks.spawn(effects.run(replica.clone()).map(drop));
         Ok(Process {
             system: ActorSystem::new(replica.client()),
             replica: Box::new(replica),
@@ -307,8 +308,9 @@ impl Group {
 }
 
 fn is_idle(stats: &Stats) -> bool {
-    // A workflow that has ended keeps one timer for its expiry.
-    stats.timers <= stats.actors["trip"]
+    // A trip that has ended keeps one timer for its expiry, unless it is a possible loss. Payouts expire soon.
+    let losses = stats.possible_losses.get("trip").unwrap_or(&0);
+    stats.timers + losses <= stats.actors["trip"]
         && stats.workflows["trip"].running == 0
         && stats.queued_messages + stats.waiting_actors + stats.pending_effects == 0
 }

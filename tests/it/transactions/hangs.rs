@@ -34,7 +34,7 @@ pub(crate) fn play(seed: u64, delays: &[Delay], bug: Option<Bug>) -> Verdict<Sit
     let mut timeout = FIRST_TIMEOUT;
     loop {
         let stage = Stage::new(bug, timeout);
-        let author = Author { stage: stage.clone(), random: Random(seed) };
+        let author = Author::new(stage.clone(), Random(seed));
         let mut history = History { stage: stage.clone(), author, longest_stall: Duration::ZERO };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let verdict = runtime.block_on(history.play(seed, delays));
@@ -144,7 +144,7 @@ impl History {
 
     fn between_changes(&mut self, step: Step, other: Key) -> ScriptId {
         let change = Invoke(other, self.author.message([Store, Publish(0)]));
-        let mut steps = vec![change.clone(); self.author.random.below(3) as usize];
+        let mut steps = vec![change; self.author.random.below(3) as usize];
         steps.extend([Store, step]);
         steps.extend(self.author.one_in(2).then_some(change));
         self.author.transaction(steps)

@@ -6,6 +6,7 @@ use crate::{
     draw::{Author, KEYS},
     group::{Group, Options, Process},
     judge::{Verdict, judge},
+    lookups::look_up,
     observations::Observation,
     script::{Key, Place, ScriptId},
     stage::{Situations, Stage},
@@ -75,7 +76,7 @@ impl History {
         let mut random = Random(seed);
         Ok(Self {
             group: Group::new(stage.clone(), draw_options(seed, &mut random)).await?,
-            author: Author { stage: stage.clone(), random },
+            author: Author::new(stage.clone(), random),
             stage,
             database: Database::at(Default::default()),
             repeatable: Vec::new(),
@@ -187,12 +188,14 @@ impl History {
     fn read(&mut self) {
         let key = self.author.random.pick(&KEYS);
         let database = self.database.clone();
-        let kind = self.author.random.below(5);
+        let payout = self.author.earlier_number();
+        let kind = self.author.random.below(6);
         self.spawn(|process, system| match kind {
             0 => clients::read_state(system, key).boxed(),
             1 => clients::read_listing(system).boxed(),
             2 => clients::read_index(system).boxed(),
             3 => database.read_batch(system).boxed(),
+            4 => look_up(system, payout).boxed(),
             _ => process.replica.read_contents(),
         });
     }
@@ -293,6 +296,11 @@ impl History {
                     info.status == WorkflowStatus::Completed,
                 ));
             }
+        }
+
+        for number in 0..self.author.payouts {
+            let read = async |system| look_up(system, number).await;
+            self.stage.observe(self.group.until("a payout's status", read).await?);
         }
 
         let end = self.group.until("a read", async |system| system.position().await.ok()).await?;

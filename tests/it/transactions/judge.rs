@@ -2,9 +2,10 @@
 
 use crate::{
     books::Books,
-    contents::Contents,
+    contents::{Contents, letters_of_scripts},
     group::{Options, Types},
     observations,
+    payouts::Payout,
     script::{Fault, Outcome},
     stage::Stage,
 };
@@ -12,8 +13,9 @@ use std::fmt::Debug;
 use vsr_actor::{
     Commit, StateMachine,
     actors::{
-        Actors,
+        Actors, EffectStatus,
         inject::{self, Twin, View},
+        workflows::Workflow,
     },
     encoding::results::Applied,
 };
@@ -100,14 +102,14 @@ impl Judge<'_> {
             let outcome = || -> Outcome { reply.clone().map(|bytes| inject::decoded(&bytes)) };
 
             // The command that sets an effect aside, or retries it, precedes all handlers of its result.
-            self.books.failed_effects = self.replica.stats().failed_effects as usize;
+            self.count_failed_effects();
             self.books.follow(&commit, decisions, &outcome)?;
         }
 
         Contents::of_replica(&self.replica).check(self.books.contents_at(commit.op.0))?;
         inject::check_indexes(&self.replica, false).map_err(|error| violation("index", error))?;
         for (letter, (_, text)) in
-            View::of(&self.replica).dead_letters().zip(&self.books.dead_letters)
+            letters_of_scripts(View::of(&self.replica)).zip(&self.books.dead_letters)
         {
             ensure(
                 letter.reason.contains(text),
@@ -116,6 +118,16 @@ impl Judge<'_> {
             )?;
         }
         self.follow_on_disk(commit, operation, is_part)
+    }
+
+    fn count_failed_effects(&mut self) {
+        let effects = View::of(&self.replica).effects();
+        let turns = effects.filter(|effect| effect.actor.type_name() == Payout::NAME);
+        let failed_turns =
+            turns.filter(|turn| matches!(turn.status, EffectStatus::Failed(_))).count();
+
+        self.books.failed_turns = failed_turns;
+        self.books.failed_effects = self.replica.stats().failed_effects as usize - failed_turns;
     }
 
     fn follow_on_disk(&mut self, commit: &Commit, operation: &[u8], is_part: bool) -> Verdict {

@@ -2,6 +2,7 @@
 //!
 //! [`draw`] writes [scripts](script), which the real [`actors`] follow in a [`history`], or in one with [`hangs`]. The
 //! [`judge`] then reads the order of the messages from the committed log, and gives them to the [`model`].
+//! Scripts also start [`payouts`], whose keys follow the rules in [`starts`], and which clients [look up](lookups).
 //!
 //! `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number. A seed repeats the scripts and the faults. Their
 //! order can differ slightly, because replicas read the wall clock and write checkpoints on other threads.
@@ -16,11 +17,15 @@ mod group;
 mod hangs;
 mod history;
 mod judge;
+mod lookups;
 mod model;
 mod observations;
+mod payout_contents;
+mod payouts;
 mod planted;
 mod script;
 mod stage;
+mod starts;
 mod workflows;
 
 use hangs::Delay::*;
@@ -74,6 +79,19 @@ const IN_SCRIPTS: &[&str] = &[
     "TRANSACTION_BYTES_MAX",
     "TRANSACTION_DEPTH_MAX",
     "outputs_max",
+    "exists sees a creation",
+    "exists sees a deletion",
+    "exists of a running actor",
+    "exists of a new running actor",
+];
+
+/// The reasons for which `try_start` refuses a key.
+const OBSTACLES: &[&str] = &[
+    "a workflow",
+    "an earlier try_start",
+    "a kept key",
+    "a start in the queue",
+    "a start among its outputs",
 ];
 
 const AROUND_SCRIPTS: &[&str] = &[
@@ -106,6 +124,12 @@ fn transactions_are_right_in_virtual_time() {
         combined(&["message waits for"], &["a pause"]),
         combined(&["between parts:"], &on_disk),
         combined(&reads, &["judged"]),
+        combined(&["try_start meets"], OBSTACLES),
+        combined(&["try_start"], &["commits", "before a failure", "before a refusal"]),
+        combined(&["try_start"], &["before a nested refusal", "before a direct refusal"]),
+        combined(&["queued start"], &["takes its key"]),
+        combined(&["queued start meets"], &["an equal input", "another input", "a kept key"]),
+        combined(&["lookup after expiry:"], &["paid", "declined"]),
     ]
     .concat();
     expected.extend(IN_SCRIPTS.iter().chain(AROUND_SCRIPTS).map(ToString::to_string));

@@ -1,8 +1,10 @@
 //! The rules of transactions, for one message at a time. A rollback returns to a copy of the whole world.
 
 use crate::{
+    payouts::Payout,
     script::{Fault, Key, Outcome, Place, ScriptId, Seen, Step},
     stage::Stage,
+    starts::{Phase, Starts},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,6 +59,7 @@ pub(crate) struct World {
     pub(crate) queue: Vec<Message>,
     /// Each pending effect, with the message that its result becomes.
     pub(crate) effects: BTreeMap<Place, Message>,
+    pub(crate) starts: Starts,
 }
 
 /// The world as a message has left it so far.
@@ -66,6 +69,8 @@ pub(crate) struct Draft {
     pub(crate) events: Vec<Event>,
     /// How many callees have not been rolled back.
     pub(crate) callees: usize,
+    /// How many of those are payouts that it has started.
+    pub(crate) payouts: usize,
     outputs: usize,
     place: Place,
     /// Each deleted actor, and whether a feed can have heard of it.
@@ -108,6 +113,7 @@ pub(crate) struct Prediction {
 pub(crate) fn predict(world: &World, message: &Message, setting: Setting<'_>) -> Prediction {
     let mut run = Run {
         setting,
+        initial: world,
         draft: Draft { world: world.clone(), place: setting.place, ..Draft::default() },
         running: Vec::new(),
         calls: 0,
@@ -116,6 +122,11 @@ pub(crate) fn predict(world: &World, message: &Message, setting: Setting<'_>) ->
         situations: BTreeSet::new(),
     };
     let outcome = run.handle(message);
+    if run.draft.payouts > 0 {
+        let ending =
+            if outcome.is_ok() { "try_start commits" } else { "try_start before a failure" };
+        run.situations.insert(ending);
+    }
     let Run { mut draft, culprit, situations, .. } = run;
 
     for (key, is_known) in draft.deleted.clone() {
@@ -131,6 +142,8 @@ pub(crate) fn predict(world: &World, message: &Message, setting: Setting<'_>) ->
 
 struct Run<'a> {
     setting: Setting<'a>,
+    /// The world before the outer message. It only tells situations apart.
+    initial: &'a World,
     draft: Draft,
     /// The messages whose handlers have not returned, the outer one first.
     running: Vec<Message>,
@@ -173,6 +186,10 @@ impl Run<'_> {
                     is_nested && self.draft.callees > before.callees,
                     "nested rollback of callees",
                 );
+
+                let has_started = self.draft.payouts > before.payouts;
+                self.note_if(has_started && is_nested, "try_start before a nested refusal");
+                self.note_if(has_started && !is_nested, "try_start before a refusal");
                 self.draft = before;
             }
             None => self.keep(frame)?,
@@ -201,6 +218,7 @@ impl Run<'_> {
             *frame = Frame { seen: Seen(seen), ..inner };
         } else {
             self.note_if(self.draft.callees > before.callees, "direct call rolls back callees");
+            self.note_if(self.draft.payouts > before.payouts, "try_start before a direct refusal");
             self.draft = before;
         }
         frame.seen.add(&reply);
@@ -255,6 +273,8 @@ impl Run<'_> {
                 _ = outcome?;
             }
             Step::Read(key) => frame.seen.add(self.read(key)?),
+            Step::Exists(key) => frame.seen.add(self.exists(key)?),
+            Step::TryStart(payout) => frame.seen.add(self.try_start(payout)?),
             Step::Count => frame.seen.add(self.count()?),
             Step::Refuse => frame.refusal = Some(frame.seen.refusal()),
             Step::Panic => {
@@ -309,6 +329,7 @@ impl Run<'_> {
                 frame.seen.add(id);
                 self.note_if(!self.draft.deleted.is_empty(), "effect behind a deletion");
             }
+            Step::QueueStart(payout) => draft.world.starts.enqueue(payout),
             _ => unreachable!("{step:?} is no output"),
         }
     }
@@ -344,6 +365,56 @@ impl Run<'_> {
         let (value, padding) = cell.map_or((0, 0), |cell| (cell.value, cell.padding));
         self.add_bytes(padding)?;
         Ok(value)
+    }
+
+    /// A running handler is stored only when it returns, so its actor counts as it was before.
+    fn exists(&mut self, key: Key) -> Result<bool, Fault> {
+        self.add_call()?;
+        let padding = self.draft.world.cells.get(key).map(|cell| cell.padding);
+        self.add_bytes(padding.unwrap_or(0))?;
+
+        let exists = padding.is_some();
+        let has_existed = self.initial.cells.contains_key(key);
+        let is_running = self.running.iter().any(|message| message.to == key);
+        self.note_if(exists && !has_existed, "exists sees a creation");
+        self.note_if(!exists && has_existed, "exists sees a deletion");
+        self.note_if(is_running && exists, "exists of a running actor");
+        self.note_if(is_running && !exists, "exists of a new running actor");
+        Ok(exists)
+    }
+
+    /// Reads a payout, and invokes it if its key is free. The refusal has the key.
+    fn try_start(&mut self, payout: Payout) -> Result<Result<(), String>, Fault> {
+        self.add_call()?;
+        if let Some(situation) = self.obstacle_to_start(payout.number) {
+            self.situations.insert(situation);
+            return Ok(Err(payout.key()));
+        }
+
+        self.add_call()?;
+        self.at_most("TRANSACTION_DEPTH_MAX", self.running.len(), DEPTH_MAX)?;
+
+        // Its one output is the effect that runs its code.
+        let turn = self.draft.next_place();
+        self.draft.world.starts.start(payout, turn);
+        self.draft.payouts += 1;
+        self.draft.callees += 1;
+        self.draft.outputs += 1;
+        self.at_most("outputs_max", self.draft.outputs, OUTPUTS_MAX).map(Ok)
+    }
+
+    /// Returns the situation if a workflow key is taken.
+    fn obstacle_to_start(&self, number: u32) -> Option<&'static str> {
+        let initial = &self.initial.starts;
+        let current = &self.draft.world.starts;
+        Some(match (initial.phase_of(number), current.phase_of(number)) {
+            (_, Some(Phase::Expired)) => "try_start meets a kept key",
+            (Some(_), Some(_)) => "try_start meets a workflow",
+            (None, Some(_)) => "try_start meets an earlier try_start",
+            (_, None) if !current.is_queued(number) => return None,
+            (_, None) if initial.is_queued(number) => "try_start meets a start in the queue",
+            (_, None) => "try_start meets a start among its outputs",
+        })
     }
 
     /// Invokes the tally, which publishes one event.

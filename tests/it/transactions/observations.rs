@@ -5,6 +5,7 @@ use crate::{
     books::Books,
     contents::Contents,
     judge::{Verdict, ensure, same},
+    lookups::{self, Lookup},
     model::Event,
     script::{Fault, Key, Place, Reply, ScriptId},
     workflows::Trip,
@@ -31,6 +32,7 @@ pub(crate) enum Observation {
     },
     /// A workflow has ended, and has completed if the flag is set.
     TripEnded(Trip, bool),
+    Lookup(Lookup),
 }
 
 pub(crate) fn check(observation: &Observation, books: &Books<'_>) -> Verdict {
@@ -80,6 +82,7 @@ pub(crate) fn check(observation: &Observation, books: &Books<'_>) -> Verdict {
         Observation::TripEnded(trip, has_completed) => {
             ("workflow", check_trip(trip, *has_completed, books))
         }
+        Observation::Lookup(lookup) => ("lookup", lookups::check(lookup, books)),
     };
     books.stage.count(format!("{name} judged"));
     verdict

@@ -6,7 +6,7 @@ use crate::{
     judge::Verdict,
     stage::Situations,
 };
-use vsr_actor::actors::inject::Bug;
+use vsr_actor::actors::inject::{Bug, Clause, remove_clause};
 
 /// A bug must be found within this many seeds.
 const SEEDS_MAX: u64 = 30;
@@ -21,6 +21,9 @@ const WRONG_RESULT: &[&str] = &[
     "reason of a dead letter",
     "handler without a cause",
 ];
+
+/// The ways in which a start of a taken key first shows.
+const WRONG_START: &[&str] = &["reply", "actors", "payouts", "turns", "payout without a cause"];
 
 #[track_caller]
 fn assert_violated(properties: &[&str], play: impl Fn(u64) -> Verdict<Situations>) {
@@ -110,6 +113,38 @@ fn a_skipped_undo_action_is_found() {
 #[test]
 fn half_of_a_transaction_in_a_feed_batch_is_found() {
     assert_found(Bug::SplitFeedBatch, &["half in a feed batch"]);
+}
+
+#[test]
+fn a_start_that_takes_a_kept_key_is_found() {
+    assert_found(Bug::StartKeptKey, WRONG_START);
+}
+
+#[test]
+fn a_forgotten_table_of_keys_is_found() {
+    assert_found(Bug::ForgetKeyTable, WRONG_START);
+}
+
+#[test]
+fn a_start_that_overtakes_a_queued_one_is_found() {
+    assert_found(Bug::OvertakeStart, WRONG_START);
+}
+
+#[test]
+fn a_repeated_start_without_its_dead_letter_is_found() {
+    assert_found(Bug::DropRepeatedStart, &["dead letters of starts"]);
+}
+
+#[test]
+fn an_existence_that_misses_earlier_changes_is_found() {
+    assert_found(Bug::ExistsAsBefore, WRONG_RESULT);
+}
+
+#[test]
+fn an_outcome_that_expires_is_found() {
+    remove_clause(Some(Clause::KeepOutcomes));
+    assert_violated(&["lookup"], |seed| history::play(seed, None));
+    remove_clause(None);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The scripts that both the real actors and the model follow, and the ways in which one can end.
 
+use crate::payouts::Payout;
 use vsr_actor::actors::{Failure, Position};
 use vsr_test_support::Random;
 
@@ -17,7 +18,7 @@ pub(crate) struct Script {
     pub(crate) steps: Vec<Step>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     /// Replaces the actor's value with the hash.
     Store,
@@ -40,6 +41,7 @@ pub(crate) enum Step {
     CancelTimer(&'static str),
     /// Requests an effect whose result runs this script.
     Effect(ScriptId),
+    QueueStart(Payout),
 
     /// Invokes another actor, and passes its `Err` on.
     Invoke(Key, ScriptId),
@@ -50,6 +52,9 @@ pub(crate) enum Step {
     /// Like `Try`, inside `catch_unwind`.
     CatchUnwind(Key, ScriptId),
     Read(Key),
+    Exists(Key),
+    /// Starts a payout as a part of the transaction, and continues if its key is taken.
+    TryStart(Payout),
     /// Invokes an actor of another type.
     Count,
 
