@@ -14,12 +14,22 @@ pub(super) struct Choices {
     /// The names of the options of each choice so far.
     offered: Vec<Vec<String>>,
     pub(super) faults: Vec<String>,
+    pub(super) circumstances: Vec<String>,
     pub(super) has_deploys: bool,
+    /// Whether handlers may panic or refuse cleanly, and the start and the outputs vary.
+    pub(super) has_incidents: bool,
+    pub(super) has_deletions: bool,
 }
 
 impl Choices {
     pub(super) fn planned(plan: Plan) -> Self {
-        Self { plan, has_deploys: true, ..Self::default() }
+        Self {
+            plan,
+            has_deploys: true,
+            has_incidents: true,
+            has_deletions: true,
+            ..Self::default()
+        }
     }
 
     pub(super) fn drawn(mut random: Random, has_deploys: bool) -> Self {
@@ -47,6 +57,14 @@ impl Choices {
             self.faults.push(format!("{subject}: {:?}", options[index]));
         }
         options[index]
+    }
+
+    /// Like `pick`, for a circumstance that is no rarer than its absence. It does not use up the faults of a seed.
+    pub(super) fn pick_evenly<T: Copy + Debug>(&mut self, subject: &str, options: &[T]) -> T {
+        let Some((random, _)) = &mut self.random else { return self.pick(subject, options) };
+        let option = random.pick(options);
+        self.circumstances.push(format!("{subject}: {option:?}"));
+        option
     }
 
     pub(super) fn count(&self) -> usize {

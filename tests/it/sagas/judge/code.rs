@@ -2,76 +2,44 @@
 
 use super::{
     deploys::Release,
+    ledger::Ledger,
     program::{Part, Program},
+    teller::Teller,
     world::{DAY, Request, send, world},
 };
 use crate::{bank::Declined, group::SECOND};
 use futures_util::future::{BoxFuture, try_join};
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 use vsr_actor::actors::{
     EffectConfig,
     prelude::*,
     workflows::{saga::*, *},
 };
 
-pub(super) type Types = (Ledger, Run<Job>);
+pub(super) type Types = (Ledger, Teller, Run<Job>);
+
+pub(super) const ROOT: &str = "root";
 
 /// Ends the key of an independent child, whose work does not count as its parent's.
 pub(super) const APART: char = '|';
 
+/// Fills the line of an output that only makes it longer.
+pub(super) const PADDING: &str = "-";
+
 const DEADLINE: Duration = Duration::from_secs(20);
 
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Ledger(pub(super) BTreeMap<String, i64>);
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Reply {
-    Accepted,
-    Refused,
-}
-
-impl Actor for Ledger {
-    const NAME: &str = "ledger";
-    type Message = (String, i64);
-    type Reply = Result<(), String>;
-
-    fn handle_commit(
-        &mut self,
-        _: &mut ActorContext<Self>,
-        (name, change): (String, i64),
-    ) -> Self::Reply {
-        // Even a refusal changes the actor.
-        let count = self.0.entry(name.clone()).or_default();
-        world(|world| {
-            if name.ends_with("book") {
-                world.may_go_on = true;
-            } else if world
-                .choices
-                .pick(&format!("{name} {change}"), &[Reply::Accepted, Reply::Refused])
-                == Reply::Refused
-            {
-                world.may_ask |= change < 0;
-                return Err("refused".into());
-            }
-
-            if change < 0 {
-                world.check_order(&[name]);
-            }
-            *count += change;
-            Ok(())
-        })
-    }
-}
-
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Job {
     /// A child gets its price from its parent.
     Run(Program, Option<char>),
     Refund(Vec<String>),
+    /// Repeats the outcome of an independent child with this key and input.
+    Audit(String, Box<Job>),
 }
 
 impl Workflow for Job {
     const NAME: &str = "job";
+    const KEY_RETENTION: Duration = Duration::MAX;
     type Signal = bool;
     type Output = Vec<String>;
 }
@@ -86,21 +54,38 @@ struct Edition {
     price: char,
 }
 
+/// Whether a saga's work stands or falls by itself, whatever a parent does.
+pub(super) fn is_unit(key: &str) -> bool {
+    key == ROOT || key.ends_with(APART)
+}
+
 pub(super) fn effects() -> Effects {
     let config = EffectConfig::new().backoff(SECOND, 8 * SECOND);
     Effects::new().saga(job).step_config::<Job>("send", config)
 }
 
 async fn job(job: Job, mut cx: Saga<Job>) -> Result<Vec<String>, Aborted> {
+    world(|world| world.inputs.insert(cx.key().into(), job.clone()));
+
     match job {
         Job::Run(program, price) => {
             let release = world(|world| world.deploys.release_for(cx.key()));
             let price = price.unwrap_or(PRICES[usize::from(release == Release::RaisesPrices)]);
             let place = format!("{}:", cx.key());
-            run(&mut cx, Edition { release, price }, &program, &place, &[]).await
+            let mut done = run(&mut cx, Edition { release, price }, &program, &place, &[]).await?;
+
+            let padding = world(|world| world.padding);
+            if padding > 0 && is_unit(cx.key()) {
+                done.push(PADDING.repeat(padding));
+            }
+            Ok(done)
         }
         Job::Refund(names) => {
             cx.irreversible(request(Request::Refund(names))).await.map(|()| Vec::new())
+        }
+        Job::Audit(key, job) => {
+            let outcome = cx.independent(child(key, *job)).catch().await?;
+            outcome.or_else(|_| cx.abort("the child has failed"))
         }
     }
 }
@@ -268,8 +253,11 @@ async fn run_child(
             Ok(done)
         }
         _ => {
-            let done =
-                finish(cx.independent(child(format!("{place}{APART}"), job)), catches).await?;
+            let key = format!("{place}{APART}");
+            let done = finish(cx.independent(child(&key, job)), catches).await?;
+            if done.is_none() {
+                world(|world| world.taken_for_failed.insert(key));
+            }
             Ok(done.map(|_| Vec::new()))
         }
     }

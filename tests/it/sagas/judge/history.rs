@@ -2,9 +2,10 @@
 
 use super::{
     choices::Choices,
-    code::{APART, Job, Types, effects},
-    deploys, operator,
+    code::{Job, PADDING, ROOT, Types, effects, is_unit},
+    deletions, deploys, expiry, losses, operator,
     program::{Part, is_well_formed},
+    teller,
     world::{WORLD, World, world},
 };
 use crate::group::{SECOND, SagaGroup};
@@ -12,10 +13,8 @@ use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use vsr_actor::{
     Verdict,
-    actors::{ActorLimits, inject::evict_workflows, workflows::*},
+    actors::{ActorLimits, ActorSystem, inject::evict_workflows, workflows::*},
 };
-
-const ROOT: &str = "root";
 
 /// A history that takes more rounds of a second never ends.
 const ROUNDS_MAX: u32 = 800;
@@ -49,9 +48,31 @@ const EVENTS: [Event; 10] = [
     Restore(4),
 ];
 
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Starter {
+    Caller,
+    Transaction,
+}
+
+/// When the sagas are looked up again.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Lookup {
+    Never,
+    AfterExpiry,
+    /// The event follows the expiry.
+    AfterExpiryAnd(Event),
+}
+use Lookup::*;
+
+const LOOKUPS: [Lookup; 4] =
+    [Never, AfterExpiry, AfterExpiryAnd(Failover), AfterExpiryAnd(Restore(0))];
+
+/// With these, an output is far below the size that an expired saga keeps, near it, or above it.
+const PADDINGS: [usize; 3] = [0, 230, 300];
+
 pub(super) struct History {
     pub(super) world: World,
-    /// Its deploy, the kinds of its questions, and its end.
+    /// Its deploy, the kinds of its questions, its end, and what follows that.
     pub(super) situations: Vec<String>,
 }
 
@@ -64,7 +85,7 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
     let mut group = SagaGroup::<Types>::new(replicas, effects()).await;
     // Events then also meet turns and calls in flight.
     let _latency = group.cluster.rule(|_, _, _| Verdict::Delay(SECOND / 100));
-    group.system.workflow(ROOT).start(Job::Run(program.into(), None)).await.unwrap();
+    start(&group.system, Job::Run(program.into(), None)).await;
 
     let mut situations = Vec::new();
     let mut questions = Vec::new();
@@ -90,13 +111,57 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
             .extend(violations.into_iter().filter_map(|(holds, name)| holds.then_some(name)))
     });
 
+    for saga in &sagas {
+        losses::check(&group.system, &saga.key).await;
+        situations.extend(saga.possible_loss.as_ref().map(|_| "a possible loss".into()));
+    }
+
     if !world(|world| world.violations.is_empty()) {
         describe(&group, &sagas).await;
+    } else if sagas.iter().all(|saga| saga.ended_at.is_some()) {
+        look_up_later(&mut group, &sagas, &mut situations).await;
     }
     situations
         .extend(sagas.iter().filter(|saga| saga.key == ROOT).map(|saga| saga.status.to_string()));
     group.stop().await;
     History { world: WORLD.take(), situations }
+}
+
+async fn start(system: &ActorSystem, job: Job) {
+    let starter = world(|world| {
+        if !world.choices.has_incidents {
+            return Starter::Caller;
+        }
+        world.padding = world.choices.pick_evenly("padding", &PADDINGS);
+        world.choices.pick_evenly("starter", &[Starter::Caller, Starter::Transaction])
+    });
+
+    match starter {
+        Starter::Caller => assert!(system.workflow(ROOT).start(job).await.unwrap()),
+        Starter::Transaction => {
+            assert!(teller::try_start(system, ROOT, job.clone()).await);
+            let is_started = teller::try_start(system, ROOT, job).await;
+            world(|world| world.report(is_started, "a transaction takes a taken key"));
+        }
+    }
+}
+
+async fn look_up_later(
+    group: &mut SagaGroup<Types>,
+    sagas: &[WorkflowInfo],
+    situations: &mut Vec<String>,
+) {
+    let lookup = world(|world| world.choices.pick_evenly("lookup", &LOOKUPS));
+    if lookup == Never {
+        return;
+    }
+
+    expiry::wait(&group.system, sagas).await;
+    if let AfterExpiryAnd(event) = lookup {
+        cause(group, event).await;
+    }
+    expiry::look_up(&group.system, sagas).await;
+    situations.push(format!("{lookup:?}"));
 }
 
 fn has_dropped(saga: &WorkflowInfo) -> bool {
@@ -115,8 +180,10 @@ async fn drive(
         if last_choice != Some(world(|world| (world.choices.count(), world.approvals.len()))) {
             deploys::draw(group, situations).await;
             let event = world(|world| world.choices.pick(&format!("round {round}"), &EVENTS));
+            let deletion = deletions::draw();
             last_choice = Some(world(|world| (world.choices.count(), world.approvals.len())));
             cause(group, event).await;
+            deletions::carry_out(&group.system, deletion, situations).await;
         }
         operator::approve(&group.system).await;
         sleep(if round == 0 { SECOND / 2 } else { SECOND }).await;
@@ -205,10 +272,11 @@ async fn restore(group: &mut SagaGroup<Types>, lost_seconds: u32) {
 
 /// Returns the work for which the results vouch.
 fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
-    let units = sagas.iter().filter(|saga| saga.key == ROOT || saga.key.ends_with(APART));
+    let units = sagas.iter().filter(|saga| is_unit(&saga.key));
     let outputs = units.filter_map(|saga| saga.output.as_ref());
     outputs
         .flat_map(|output| output.decode::<Vec<String>>().unwrap())
+        .filter(|name| !name.starts_with(PADDING))
         .map(|name| (name, 1))
         .collect()
 }
@@ -217,6 +285,9 @@ async fn describe(group: &SagaGroup<Types>, sagas: &[WorkflowInfo]) {
     println!("standing: {:?}", operator::standing(&group.system).await);
     for saga in sagas {
         println!("{} is {}: {:?} {:?}", saga.key, saga.status, saga.error, saga.stuck);
+        if let Some(loss) = &saga.possible_loss {
+            println!("  a possible loss: {loss}");
+        }
         let timeline = group.system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
         for entry in timeline.entries.iter().take(30) {
             let time = (entry.started_at - saga.started_at) / 1_000_000;

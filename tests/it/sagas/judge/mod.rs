@@ -4,10 +4,15 @@
 
 mod choices;
 mod code;
+mod deletions;
 mod deploys;
+mod expiry;
 mod history;
+mod ledger;
+mod losses;
 mod operator;
 mod program;
+mod teller;
 mod world;
 
 use choices::Choices;
@@ -15,10 +20,13 @@ use history::{History, play};
 use program::{Part::*, Program, catch};
 use std::collections::{BTreeMap, VecDeque};
 use vsr_actor::actors::{
-    inject::{Clause, remove_clause},
+    inject::{Bug, Clause, remove_clause, with_bug},
     workflows::saga::Role,
 };
 use vsr_test_support::Random;
+
+/// The number of seeds, unless `VSR_SEEDS` sets it.
+const SEEDS: u64 = 100;
 
 /// Plays all histories with up to this many faults, the shortest first.
 fn explore(
@@ -43,8 +51,9 @@ fn assert_right(histories: impl Iterator<Item = (String, History)>, expected: &[
     for (name, History { world, situations }) in histories {
         assert!(
             world.violations.is_empty(),
-            "{:?} in {name}, after {:#?}",
+            "{:?} in {name}, with {:?}, after {:#?}",
             world.violations,
+            world.choices.circumstances,
             world.choices.faults
         );
         for situation in situations.into_iter().chain(["histories".into()]) {
@@ -67,6 +76,8 @@ const COMMON: &[&str] = &[
     "RaisesPrices",
     "AddsCatch",
     "AddsVoid",
+    "a possible loss",
+    "AfterExpiry",
 ];
 
 #[test]
@@ -100,10 +111,20 @@ fn a_saga_that_asks_is_right_after_any_deploy() {
 }
 
 fn play_seed(seed: u64) -> (String, History) {
+    // A deletion cuts a history short, so only a third of the seeds have any.
+    let has_deletions = seed % 3 == 2;
+
     let mut random = Random(seed);
-    let program = program::draw(&mut random, 2);
+    let program = if has_deletions {
+        program::draw_batch(&mut random)
+    } else {
+        program::draw(&mut random, 2)
+    };
     let replicas = random.pick(&[1, 1, 3]);
-    let choices = Choices::drawn(random, seed.is_multiple_of(2));
+
+    let mut choices = Choices::drawn(random, seed.is_multiple_of(2));
+    choices.has_incidents = !seed.is_multiple_of(3);
+    choices.has_deletions = has_deletions;
     (format!("seed {seed}, {program:?}"), play(&program, choices, replicas))
 }
 
@@ -118,11 +139,54 @@ fn larger_sagas_from_seeds_are_right() {
     let variable =
         |name| std::env::var(name).ok().map(|value| value.parse::<u64>().expect("it is a number"));
     let first = variable("VSR_SEED").unwrap_or(0);
-    let count = variable("VSR_SEEDS").unwrap_or(100);
+    let count = variable("VSR_SEEDS").unwrap_or(SEEDS);
 
     let histories = (first..first + count).map(play_seed);
-    let all = [COMMON, &["NotDone", "AbortedAfterCommit"]].concat();
-    assert_right(histories, if count < 100 { &[] } else { &all });
+    let all =
+        [COMMON, &["NotDone", "AbortedAfterCommit", "a deleted root", "a deleted child"]].concat();
+    assert_right(histories, if count < SEEDS { &[] } else { &all });
+}
+
+/// `hint` only shortens the search, so it need not change with the draws.
+fn assert_found_by_a_seed(switch: &str, hint: u64, violation: &str) {
+    let seed = (hint..SEEDS).chain(0..hint).find(|seed| {
+        let (_, history) = play_seed(*seed);
+        history.world.violations.contains(violation)
+    });
+    let seed = seed.unwrap_or_else(|| panic!("{switch}, no seed has: {violation}"));
+    println!("{switch}, seed {seed} has: {violation}");
+}
+
+#[test]
+fn the_seeds_find_each_hidden_outcome_and_loss() {
+    use Clause::*;
+
+    let cases = [
+        (KeepOutcomes, 0, "forgets a status"),
+        (KeepOutcomes, 0, "a parent misses an outcome"),
+        (DeletedIsUnknown, 5, "a deleted saga seems to have failed"),
+        (AskIfChildIsGone, 29, "takes a deleted child for failed"),
+        (AskIfChildIsGone, 7, "takes an expired child for failed"),
+        (MarkFailedCalls, 59, "hides a failed handler"),
+        (MarkChangingRefusals, 16, "hides a changing refusal"),
+        (KeepPossibleLosses, 16, "a possible loss expires"),
+    ];
+    for (clause, hint, violation) in cases {
+        remove_clause(Some(clause));
+        assert_found_by_a_seed(&format!("without {clause:?}"), hint, violation);
+        remove_clause(None);
+    }
+}
+
+#[test]
+fn the_seeds_find_each_bug_that_frees_a_key() {
+    let cases = [
+        (Bug::ForgetKeyTable, "works after its expiry"),
+        (Bug::StartKeptKey, "a transaction takes a taken key"),
+    ];
+    for (bug, violation) in cases {
+        with_bug(bug, || assert_found_by_a_seed(&format!("with {bug:?}"), 0, violation));
+    }
 }
 
 #[test]

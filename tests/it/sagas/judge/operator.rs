@@ -1,8 +1,10 @@
 //! A clerk who approves, and an operator who tells the truth.
 
 use super::{
-    code::{APART, Job, Ledger},
+    code::{APART, Job},
     deploys,
+    ledger::Ledger,
+    losses,
     world::{DAY, Request, world},
 };
 use std::collections::BTreeMap;
@@ -59,9 +61,23 @@ pub(super) async fn standing(system: &ActorSystem) -> BTreeMap<String, i64> {
     books
 }
 
+/// Returns the work of a saga and its descendants that stands, apart from that of independent children and of a lost run.
+pub(super) async fn work_of(system: &ActorSystem, key: &str) -> Vec<String> {
+    let is_own = |name: &String| name.strip_prefix(key).is_some_and(|rest| !rest.contains(APART));
+    standing(system).await.into_keys().filter(|name| is_own(name) && !is_lost(name)).collect()
+}
+
+fn is_lost(name: &str) -> bool {
+    world(|world| {
+        world.lost.iter().any(|sent| matches!(&sent.request, Request::Do(lost) if lost == name))
+    })
+}
+
 /// Adds the kind of each question to `questions`.
 pub(super) async fn attend(system: &ActorSystem, questions: &mut Vec<String>) {
-    for saga in system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows {
+    let sagas = system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows;
+    // A possible loss can wait.
+    for saga in sagas.into_iter().filter(|saga| saga.possible_loss.is_none()) {
         let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
         if let Some(question) = timeline.question {
             questions.push(format!("{:?}", question.kind));
@@ -88,23 +104,15 @@ async fn check_completeness(system: &ActorSystem, key: &str, question: &Question
 
     let is_own = |name: &String| name.rsplit_once(':').is_some_and(|(saga, _)| saga == key);
     let mut own = standing(system).await.into_keys().filter(is_own);
-    world(|world| {
-        let is_lost = |name: String| {
-            world
-                .lost
-                .iter()
-                .any(|sent| matches!(&sent.request, Request::Do(lost) if *lost == name))
-        };
-        if question.kind != QuestionKind::Restored
-            && own.any(|name| !shown.contains(&name) && !is_lost(name))
-        {
-            world.violations.insert("a question omits work");
-        }
-    });
+    let omits_work = question.kind != QuestionKind::Restored
+        && own.any(|name| !shown.contains(&name) && !is_lost(&name));
+    world(|world| world.report(omits_work, "a question omits work"));
 }
 
 async fn answer(system: &ActorSystem, key: &str, question: Question) {
+    let child = question.operation.as_ref().and_then(|operation| operation.child.as_ref());
     let habits: &[_] = match question.kind {
+        QuestionKind::Unknown if child.is_some() => &[Investigates, Settles],
         // Settling an undo action would have to put work back.
         QuestionKind::Unknown if key.ends_with("undo") => &[Investigates, Retries],
         QuestionKind::Unknown => &[Investigates, Retries, RetriesNextDay, Settles],
@@ -121,12 +129,18 @@ async fn answer(system: &ActorSystem, key: &str, question: Question) {
     if habit == RetriesNextDay {
         tokio::time::sleep(DAY).await;
     }
-    let step_key = question.operation.and_then(|operation| operation.key);
+    let step_key = question.operation.as_ref().and_then(|operation| operation.key.clone());
     if question.kind == QuestionKind::NotDone {
         world(|world| world.spent_keys.extend(step_key.clone()));
     }
+    if let Some(child) = child {
+        world(|world| world.deleted.remove(child.key()));
+        losses::dismiss_below(system, child.key()).await;
+    }
 
     let choice = match habit {
+        // The work of a deleted child has been taken back.
+        Investigates if child.is_some() => Choice::NotDone,
         Investigates => {
             if world(|world| world.investigate(&step_key.unwrap())) {
                 Choice::Done
@@ -140,6 +154,8 @@ async fn answer(system: &ActorSystem, key: &str, question: Question) {
         Settles if take_back(system, key).await => Choice::Failed,
         Settles => return,
     };
+
+    world(|world| world.notes.add_answer(key, &question, choice));
 
     let mut answer = OperatorAnswer::new(question.number, choice);
     if habit == Completes {
@@ -206,10 +222,15 @@ async fn take_back(system: &ActorSystem, key: &str) -> bool {
         .iter()
         .filter(|saga| saga.key.len() > key.len() && saga.key.ends_with(APART))
         .collect();
-    let is_own = |name: &String| {
-        name.starts_with(key) && !apart.iter().any(|saga| name.starts_with(&saga.key))
-    };
+    let is_own =
+        |name: &str| name.starts_with(key) && !apart.iter().any(|saga| name.starts_with(&saga.key));
 
+    write_off(system, is_own).await;
+    true
+}
+
+/// Takes work back by hand. `is_own` selects the names of that work, and the keys of its sagas.
+pub(super) async fn write_off(system: &ActorSystem, is_own: impl Fn(&str) -> bool) {
     let standing = standing(system).await;
     world(|world| {
         world.late.retain(|sent| !is_own(&sent.saga));
@@ -219,5 +240,4 @@ async fn take_back(system: &ActorSystem, key: &str) -> bool {
             *world.books.entry(name).or_default() -= count;
         }
     });
-    true
 }

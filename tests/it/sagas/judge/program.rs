@@ -76,6 +76,12 @@ pub(super) fn draw(random: &mut Random, depth: u64) -> Program {
     (0..=random.below(2 + depth)).map(|_| draw_part(random, depth)).collect()
 }
 
+/// Draws a saga that begins with an independent child, and goes on if that fails.
+pub(super) fn draw_batch(random: &mut Random) -> Program {
+    let first = catch(Child(Independent, draw(random, 1)), &[]);
+    [vec![first], draw(random, 1)].concat()
+}
+
 fn draw_part(random: &mut Random, depth: u64) -> Part {
     match random.below(if depth == 0 { 8 } else { 13 }) {
         0 => Approval,

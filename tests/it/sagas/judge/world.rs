@@ -1,6 +1,6 @@
 //! The provider, and all that is seen from outside of the group. A day lasts 48 seconds here.
 
-use super::{choices::Choices, deploys::Deploys};
+use super::{choices::Choices, code::Job, deploys::Deploys, losses::Notes};
 use crate::{bank::Declined, group::SECOND};
 use std::{
     cell::RefCell,
@@ -60,6 +60,7 @@ pub(super) struct Sent {
 pub(super) struct World {
     pub(super) choices: Choices,
     pub(super) deploys: Deploys,
+    pub(super) notes: Notes,
     /// How often each piece of work stands.
     pub(super) books: BTreeMap<String, i64>,
     /// By their keys. `None` is a 500. They are forgotten after a day.
@@ -76,6 +77,15 @@ pub(super) struct World {
     pub(super) basis: BTreeMap<String, Vec<String>>,
     /// The sagas that have asked for an approval, each with a number for that wait, and whether it was decided.
     pub(super) approvals: BTreeMap<(String, u64), bool>,
+
+    /// The input of each saga, for repeating its start.
+    pub(super) inputs: BTreeMap<String, Job>,
+    /// The bytes by which outputs are longer than they need to be.
+    pub(super) padding: usize,
+    /// The independent children whose failure a parent has caught.
+    pub(super) taken_for_failed: BTreeSet<String>,
+    /// The sagas that were deleted before their end, until a parent asks about them.
+    pub(super) deleted: BTreeSet<String>,
 
     /// The keys that were not done when an operator asked for a retry.
     pub(super) spent_keys: BTreeSet<String>,
@@ -112,6 +122,17 @@ impl Request {
 }
 
 impl World {
+    pub(super) fn report(&mut self, holds: bool, violation: &'static str) {
+        if holds {
+            self.violations.insert(violation);
+        }
+    }
+
+    /// Keeps the attempts of deleted sagas from counting for later ones with the same keys.
+    pub(super) fn forget_attempts_below(&mut self, key: &str) {
+        self.in_flight.retain(|saga, _| !saga.starts_with(key));
+    }
+
     /// Checks that the attempt may begin now.
     fn watch(&mut self, request: &Request, attempt: &Attempt) -> Arc<()> {
         let must_finish = matches!(request, Request::Do(name) if !name.ends_with("authorise"))
