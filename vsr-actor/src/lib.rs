@@ -280,7 +280,7 @@ pub use vsr_macros::actor;
 /// `App::workflows(app).on(charge)`.
 ///
 /// A client starts the workflow through [`ActorSystem::workflow`](actors::ActorSystem::workflow),
-/// and an actor with [`cx.start(key, input)`](actors::ActorContext::start).
+/// and a transaction with [`tx.try_start(key, input)`](actors::Transaction::try_start).
 ///
 /// # Options
 ///
@@ -347,7 +347,7 @@ pub use vsr_macros::workflow;
 /// - The keys of its steps follow from its own key ([`UNIQUE_KEYS`](actors::workflows::Workflow::UNIQUE_KEYS)), so
 ///   a provider recognises a saga that is started again after a restore.
 /// - Its key stays taken permanently ([`KEY_RETENTION`](actors::workflows::Workflow::KEY_RETENTION)), so a late
-///   repeat of its start does nothing.
+///   repeat of its start does nothing, and gets its result.
 /// - It refuses a value with a field that may have been renamed ([`MIGRATION`](actors::workflows::Workflow::MIGRATION)).
 ///
 /// `#[workflow]` also accepts a `run` that takes a `Saga`. If you change from one attribute to the other, running

@@ -82,7 +82,7 @@ impl Work {
     }
 
     /// Returns which results the oldest member that has reported the active version can read: 1 for release `7e24123`,
-    /// 2 for `a2346846`, and more for later ones.
+    /// 2 for `a2346846`, 3 for `42f9a8ff` and `bce76742`, and more for later ones.
     #[must_use]
     pub fn result_generation(&self) -> u8 {
         self.result_generation

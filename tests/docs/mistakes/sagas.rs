@@ -58,3 +58,26 @@ async fn failures(cx: Saga<Job>) -> Result<(), Aborted> {
     Some(()).ok_or(cx.abort("no"))?; //~ couldn't convert the error
     Err("no")? //~ couldn't convert the error
 }
+
+#[derive(Serialize, Deserialize)]
+enum Refused { NotCovered }
+
+#[derive(Default, Serialize, Deserialize)]
+struct Purse;
+
+#[actor(name = "purse")]
+impl Purse {
+    #[transaction] fn debit(&mut self) -> Result<(), Refused> { Ok(()) }
+}
+
+fn refusal_without_a_name(mut cx: Saga<Job>) {
+    _ = cx.irreversible(invoke("ada", Debit)); //~ `Refused` cannot be the reason for which a saga or a workflow fails
+}
+
+fn abort_without_a_name(cx: Saga<Job>) -> Result<(), Aborted> {
+    cx.abort(Refused::NotCovered) //~ `Refused` cannot be the reason for which a saga or a workflow fails
+}
+
+fn verdict_without_a_name(mut cx: Saga<Job>) {
+    _ = cx.irreversible(step("pay", 1, async |_, _| Ok(Err::<(), _>(Refused::NotCovered)))); //~ FailureReason
+}

@@ -144,14 +144,14 @@ async fn a_topmost_saga_that_was_taken_back_by_hand_frees_its_children() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_whose_result_has_expired_is_unknown() {
+async fn a_child_that_has_expired_still_has_its_result() {
     let code = saga(async |mut cx| {
         cx.irreversible(bank("wire", 100)).await?;
         if cx.key() == "1" { Ok(0) } else { cx.independent(child("1", Job)).await }
     });
     let group = JobGroup::running(code, 2 * 3600).await;
-    group.job("2").start(Job).await.unwrap();
-    assert_eq!(group.question("2").await.kind, QuestionKind::Unknown);
+    assert_eq!(group.job("2").run(Job).await, Ok(Ok(0)));
+    assert_eq!(sum("wire"), 200);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,6 +8,7 @@ mod deploys;
 #[allow(dead_code, reason = "`slow.rs` uses the rest")]
 mod group;
 mod mistakes;
+mod payouts;
 mod plain;
 mod planted;
 mod questions;

@@ -93,7 +93,7 @@ impl Problem {
     }
 
     pub(crate) fn expired() -> Self {
-        let message = "the workflow has ended, and its result has expired: do not start it again under another key";
+        let message = "the workflow has ended, and its result has expired, so its outcome is unknown: do not start it again under another key";
         Self::new(StatusCode::GONE, "workflow-expired", message)
     }
 

@@ -23,7 +23,9 @@ use vsr_actor::{
     RequestError,
     actors::{
         ActorError, ActorLimits, Failure, Position,
-        workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
+        workflows::{
+            Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef, WorkflowStatus as Status,
+        },
     },
 };
 
@@ -97,7 +99,7 @@ impl Gateway {
     /// `result` waits for 25 s, or for `?wait=SECONDS` up to 55. If the workflow is then still
     /// running or is stuck, the status is 202, and the caller asks again. If the workflow has
     /// failed, the status is 409, and the message includes a step's last error. A cancelled one has
-    /// 409 with the code `cancelled`.
+    /// 409 with the code `cancelled`. Status 410 means that the result is gone, and not that the workflow has failed.
     ///
     /// `POST /TYPE/start?wait=SECONDS` starts the workflow and waits for its end in one request. It
     /// returns `{changed, output}`, or status 409 as `result` does. If the wait ends first, the
@@ -274,6 +276,9 @@ async fn start_and_wait<W: Workflow>(
         Ok(match result {
             Ok(Ok(output)) => completed(&call, changed, output).await,
             Ok(Err(error)) => ended_with::<W>(&call, error).await,
+            Err(ActorError::Request(RequestError::ReplyGone)) => {
+                Ok(result_gone::<W>(&call).await.into_response())
+            }
             Err(error) => unanswered(changed, error),
         })
     };
@@ -294,12 +299,25 @@ async fn completed(call: &Call, changed: bool, output: impl Serialize) -> Answer
 fn unanswered(changed: bool, error: ActorError) -> Answer {
     match error {
         ActorError::Unreadable(error) => Err(Problem::handled(error)),
-        ActorError::Request(RequestError::ReplyGone) => {
-            let message = "the workflow was started, but its result is no longer stored: do not start it again under another key";
-            Ok(Problem { message: message.into(), ..Problem::expired() }.into_response())
-        }
         _ => ask_again(changed),
     }
+}
+
+/// Says what is known about a workflow that was started, but has no result.
+async fn result_gone<W: Workflow>(call: &Call) -> Problem {
+    match info::<W>(call).await {
+        Ok((info, _)) if info.status == Status::Completed => {
+            gone("the saga has completed, but its output was too large to keep")
+        }
+        _ => gone(
+            "the workflow was started, but its result is no longer stored, so its outcome is unknown",
+        ),
+    }
+}
+
+fn gone(reason: &str) -> Problem {
+    let message = format!("{reason}: do not start it again under another key");
+    Problem { message, ..Problem::expired() }
 }
 
 async fn ended_with<W: Workflow>(call: &Call, error: WorkflowError) -> Answer {
@@ -338,11 +356,13 @@ async fn result<W: Workflow>(call: Call) -> Answer {
 
     tokio::select! {
         biased;
-        result = workflow.result() => match result? {
+        result = workflow.result() => match result {
             // The status also has the error that the undo actions have followed.
-            Err(WorkflowError::UndoFailed(_)) => {}
-            Err(error) => return Err(failed::<W>(&call, &error, None)),
-            Ok(output) => return ok(&output),
+            Ok(Err(WorkflowError::UndoFailed(_))) => {}
+            Ok(Err(error)) => return Err(failed::<W>(&call, &error, None)),
+            Ok(Ok(output)) => return ok(&output),
+            Err(ActorError::Request(RequestError::ReplyGone)) => return Err(result_gone::<W>(&call).await),
+            Err(error) => return Err(error.into()),
         },
         () = end_of_wait(&call, Instant::now() + wait) => {}
     }
@@ -355,6 +375,7 @@ async fn result<W: Workflow>(call: Call) -> Answer {
         WorkflowInfo { error: Some(error), cause, .. } => {
             Err(failed::<W>(&call, &error, cause.as_ref()))
         }
+        WorkflowInfo { status: Status::Completed, .. } => Err(result_gone::<W>(&call).await),
         running => {
             // After a status 202 without the wait, the caller would ask again at once.
             if !wanted.is_zero() {
@@ -367,7 +388,9 @@ async fn result<W: Workflow>(call: Call) -> Answer {
 
 pub(crate) async fn info<W: Workflow>(call: &Call) -> Result<(WorkflowInfo, Position), ActorError> {
     let (info, position) = call.system.workflow::<W>(call.key()).status_with_position().await?;
-    Ok((info.ok_or(Failure::NoWorkflow)?, position))
+    // An unknown status has no times to show. The route turns this error into status 410, because the key is taken.
+    let known = info.filter(|info| info.status != Status::Unknown);
+    Ok((known.ok_or(Failure::NoWorkflow)?, position))
 }
 
 /// Leaves out why a workflow is stuck, which may be the text of a panic.
@@ -388,6 +411,7 @@ fn failed<W: Workflow>(
     cause: Option<&WorkflowError>,
 ) -> Problem {
     let code = match error {
+        WorkflowError::Unknown { .. } => return gone(&error.to_string()),
         WorkflowError::Cancelled => "cancelled",
         WorkflowError::UndoFailed(_) => "undo-failed",
         _ => "failed",

@@ -212,10 +212,10 @@ fn a_snapshot_of_another_format_or_machine_or_a_short_one_is_refused() {
     };
     assert_eq!((&bytes[..11], restore(&bytes)), (&b"vsr-actors\x01"[..], Ok(())));
     assert!((0..bytes.len()).all(|length| restore(&bytes[..length]).is_err()));
-    bytes[10] = 8;
+    bytes[10] = 9;
     assert_eq!(
         restore(&bytes).unwrap_err(),
-        "the actors have format 8, but this binary reads 1 to 7: upgrade it"
+        "the actors have format 9, but this binary reads 1 to 8: upgrade it"
     );
     assert!(restore(b"any other state").unwrap_err().contains("not written by `Actors`"));
 }

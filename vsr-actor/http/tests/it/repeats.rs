@@ -2,7 +2,10 @@
 
 use super::{bank::*, *};
 use tokio::time::sleep;
-use vsr_actor::actors::EffectConfig;
+use vsr_actor::actors::{
+    EffectConfig,
+    workflows::saga::{Aborted, Saga},
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_handled_call_whose_reply_is_not_json_invites_no_repeat() {
@@ -160,4 +163,72 @@ async fn a_kept_key_does_not_look_free() {
             assert_problem(bank.ask(&format!("{route}?key=17"), "").await, status, code);
         }
     }
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Remittance(u32);
+
+#[vsr_actor::saga(name = "remittance")]
+impl Remittance {
+    const RETENTION: Duration = SECOND;
+
+    /// Returns a receipt of this length.
+    async fn run(self, cx: Saga<Self>) -> Result<String, Aborted> {
+        match self.0 {
+            0 => cx.abort("declined"),
+            1 => cx.sleep(Duration::MAX).await.map(|()| String::new()),
+            length => Ok("x".repeat(length as usize)),
+        }
+    }
+}
+
+async fn remittances() -> Bank<Run<Remittance>> {
+    let bank = Bank::<Run<Remittance>>::with_types(gateway().workflow::<Remittance>()).await;
+    bank.run(Effects::new().saga(Remittance::run));
+    bank
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_saga_still_answers_with_its_outcome() {
+    let bank = remittances().await;
+    for (key, length) in [("paid", "2"), ("declined", "0"), ("long", "300")] {
+        bank.ask(&format!("POST /remittance/start?key={key}"), length).await;
+    }
+    sleep(40 * SECOND).await;
+    assert_eq!(bank.system.workflows("remittance", None).await, Ok(Vec::new()));
+
+    assert_eq!(bank.ask("GET /remittance/result?key=paid", "").await, (200, json!("xx")));
+    let repeat = bank.ask("POST /remittance/start?key=paid&wait=5", "2").await;
+    assert_eq!(repeat, (200, json!({ "changed": false, "output": "xx" })));
+    assert_problem(bank.ask("GET /remittance/result?key=declined", "").await, 409, "failed");
+
+    for (key, status) in [("paid", "completed"), ("declined", "failed"), ("long", "completed")] {
+        assert_eq!(
+            bank.ask(&format!("GET /remittance/status?key={key}"), "").await.1["status"],
+            status
+        );
+    }
+    for (line, body) in
+        [("GET /remittance/result?key=long", ""), ("POST /remittance/start?key=long&wait=5", "300")]
+    {
+        let answer = bank.ask(line, body).await;
+        assert!(answer.1["message"].as_str().unwrap().contains("has completed"), "{answer:?}");
+        assert_problem(answer, 410, "workflow-expired");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_is_deleted_during_a_wait_has_not_failed() {
+    let bank = remittances().await;
+    bank.ask("POST /remittance/start?key=17", "1").await;
+    let deletion = async {
+        sleep(5 * SECOND).await;
+        bank.system.delete_workflow("remittance", "17").await.unwrap();
+    };
+
+    let start = bank.ask("POST /remittance/start?key=17&wait=30", "1");
+    let (start, result, ()) =
+        tokio::join!(start, bank.ask("GET /remittance/result?key=17", ""), deletion);
+    assert_problem(start, 410, "workflow-expired");
+    assert_problem(result, 410, "workflow-expired");
 }

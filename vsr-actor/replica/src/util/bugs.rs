@@ -89,6 +89,16 @@ pub enum Bug {
     SkipWaitForEffect,
     /// An attempt begins without waiting for the archive to have its announcement.
     SkipWaitAfterAnnouncement,
+    /// A transaction takes the key of a workflow that has expired for free.
+    StartKeptKey,
+    /// A transaction takes the key of a workflow whose start is queued.
+    OvertakeStart,
+    /// A queued start that has started nothing becomes no dead letter.
+    DropRepeatedStart,
+    /// A transaction does not see that it has created or deleted an actor.
+    ExistsAsBefore,
+    /// A handler does not find a workflow key in its table.
+    ForgetKeyTable,
 }
 
 impl Bug {

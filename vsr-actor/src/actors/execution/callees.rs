@@ -36,12 +36,17 @@ impl OtherActors for Callees<'_> {
         }
 
         // A slow or failing disk is no fault of the handler that waits for it.
-        let read = || self.engine.record(actor);
+        let read = || self.engine.record_for_handler(actor);
         let record = if Bug::TimeCalleeRead.is_planted() { read() } else { guard::unwatched(read) };
         if record.is_err() && Bug::FailAtUnreadCallee.is_planted() {
             return Err(Failure::Panicked.into());
         }
         record.map_err(Abort::Unread)
+    }
+
+    fn is_start_queued(&self, workflow: &ActorId) -> bool {
+        let fork = &self.engine.fork;
+        fork.queued_starts.lock().contains(&fork.head, workflow)
     }
 
     fn outer_site(&self) -> Option<Site> {

@@ -6,7 +6,7 @@ use crate::{
         handler::sites,
         model::{ActorId, Encoded, command::Command},
         results::Step,
-        state::{record::ActorRecord, waiting::Cause},
+        state::{key_tables, record::ActorRecord, waiting::Cause},
         workflow_data::maintenance,
     },
     guard::{self, Code},
@@ -26,13 +26,10 @@ impl Engine<'_> {
     ) -> Result<u64, ReadError> {
         let letters = self.discard_dead_letters(type_name, key.as_ref());
 
-        let actors = match key {
-            Some(key) => {
-                let actor = ActorId { key, type_name: type_name.clone() };
-                Vec::from_iter(self.record(&actor)?.map(|record| (actor, record)))
-            }
-            None => self.next_to_delete(type_name)?,
-        };
+        let mut actors = self.find_to_delete(type_name, key.as_ref())?;
+        if actors.is_empty() {
+            actors = self.find_to_delete(&key_tables::table_of(type_name), key.as_ref())?;
+        }
         let count = letters + actors.len();
 
         for (actor, committed) in actors {
@@ -49,6 +46,16 @@ impl Engine<'_> {
             }
         }
         Ok(count as u64)
+    }
+
+    fn find_to_delete(
+        &mut self,
+        type_name: &SmolStr,
+        key: Option<&SmolStr>,
+    ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
+        let Some(key) = key else { return self.next_to_delete(type_name) };
+        let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
+        Ok(Vec::from_iter(self.record(&actor)?.map(|record| (actor, record))))
     }
 
     /// Continues behind the previous batch, because a scan also reads the deleted actors in its range.

@@ -45,8 +45,7 @@ impl<'a> Engine<'a> {
         append(&Header { distance, writer }, result);
 
         // This needs the version of the previous result, which `Cursor::begin` overwrites.
-        let begins_format_6 = fork.begins_format(ActorFormat::Six, commit.version);
-        let begins_format_7 = fork.begins_format(ActorFormat::Seven, commit.version);
+        let may_begin_format = fork.may_begin_format(commit.version);
         if fork.versions.active != commit.version {
             fork.versions = fork.head.versions(writer, commit.version);
         }
@@ -63,17 +62,29 @@ impl<'a> Engine<'a> {
         if let Some(time) = data_end {
             engine.note_data_end(time);
         }
-        if begins_format_6 {
-            engine.emit(&Step::BeginFormat6);
-        }
-        if begins_format_7 {
-            engine.emit(&Step::BeginFormat7);
+        if may_begin_format {
+            engine.begin_formats();
         }
         if engine.fork.catalog.redefines(&engine.fork.head) {
             engine.define();
         }
         engine.end_pauses_of_other_programs();
         engine
+    }
+
+    /// Begins each format that the group lacks, and that all members can read.
+    #[cold]
+    fn begin_formats(&mut self) {
+        let formats = [
+            (ActorFormat::Six, Step::BeginFormat6),
+            (ActorFormat::Seven, Step::BeginFormat7),
+            (ActorFormat::Eight, Step::BeginFormat8),
+        ];
+        for (format, step) in formats {
+            if self.fork.head.format < format && format <= self.fork.readable_format {
+                self.emit(&step);
+            }
+        }
     }
 
     /// Records when the data ends, if this is the first operation after a restore or a force.
@@ -100,7 +111,9 @@ impl<'a> Engine<'a> {
     pub(super) fn emit_move(&mut self, step: &Step<'_>, actor: &ActorId, stored: Option<&[u8]>) {
         self.emit(step);
         if matches!(step, Step::Wait(..) | Step::Proceed(..))
-            && let Some(due) = stored.and_then(|record| ActorRecord::of(record).first_due())
+            && let Some(record) = stored.map(ActorRecord::of)
+            && !self.is_from_key_table(actor, &record)
+            && let Some(due) = record.first_due()
         {
             self.emit(&Step::Reindex(actor.into(), due));
             // The committed index does not know of this yet.

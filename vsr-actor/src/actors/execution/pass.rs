@@ -1,6 +1,6 @@
 //! The pass over the actors of a type. It stores them in the shape of the active version, makes their
-//! [index entries](crate::actors::state::indexes) those of this binary, and applies a changed retention to the workflows
-//! that have ended.
+//! [index entries](crate::actors::state::indexes) those of this binary, applies a changed retention to the workflows
+//! that have ended, and moves the keys that earlier formats have kept into their tables.
 
 use super::{RESULT_BYTES, engine::Engine};
 use crate::{
@@ -8,8 +8,7 @@ use crate::{
         handler::{declared::DeclaredIndex, failed::guarded, sites, types::ActorType},
         model::{ActorId, bugs::Bug},
         results::Step,
-        state::{PASS_INTERVAL, indexes::Migration, record::ActorRecord},
-        workflow_data::maintenance::wake_for_retention,
+        state::{PASS_INTERVAL, indexes::Migration, key_tables, record::ActorRecord},
     },
     guard,
 };
@@ -119,6 +118,18 @@ impl Engine<'_> {
     }
 
     fn visit(&mut self, actor: &ActorId, old: &[u8]) {
+        if let Some(workflow) = key_tables::workflow_of(actor) {
+            return self.apply_retention(&workflow, old);
+        }
+
+        if !self.migrate_key(actor, old) {
+            self.rewrite(actor, old);
+        }
+        self.apply_retention(actor, old);
+    }
+
+    /// Stores an actor again if its shape or its index entries are outdated.
+    fn rewrite(&mut self, actor: &ActorId, old: &[u8]) {
         let actor_type = (self.fork.binary.find)(&actor.type_name).ok();
         let mut state = Vec::new();
         let mut record = ActorRecord::of(old);
@@ -135,12 +146,6 @@ impl Engine<'_> {
             record.set_writer(record.writer());
             self.emit(&Step::Visited(actor.into()));
             self.write(actor, Some(old), Some(&ActorRecord { entries: &entries, ..record }));
-        }
-
-        let retention = actor_type.and_then(|actor_type| actor_type.retention);
-        if let Some(wake) = retention.and_then(|retention| wake_for_retention(old, retention)) {
-            self.emit(&Step::Visited(actor.into()));
-            self.emit(&Step::Send(actor.into(), &wake));
         }
     }
 

@@ -6,11 +6,16 @@ use super::{
 };
 use crate::{
     actors::{
-        model::{Failure, value::append, workflow::WorkflowStatus},
+        model::{
+            Failure,
+            value::append,
+            workflow::{Retention, WorkflowStatus},
+        },
         state::{
             ResidentState,
             effects::{Kind, PendingEffect},
             indexes::{Definitions, Migration, TypeDefinition},
+            key_tables,
         },
     },
     util::mix,
@@ -70,6 +75,12 @@ impl Catalog {
             let indexes = declared.indexes.iter().map(|index| index.definition.clone()).collect();
             let definition = TypeDefinition { edition, indexes };
             self.definitions.types.insert(actor_type.name.into(), definition);
+
+            // The kept keys need a pass only if they may now expire sooner.
+            if let Some(edition) = actor_type.retention.and_then(Retention::key_fingerprint) {
+                let definition = TypeDefinition { edition, indexes: Vec::new() };
+                self.definitions.types.insert(key_tables::table_of(actor_type.name), definition);
+            }
 
             let mut bytes = Vec::new();
             append(&self.definitions.types, &mut bytes);

@@ -14,7 +14,8 @@ use crate::{
             bugs::Bug,
             caller::Caller,
             limits::{at_most, check_key},
-            outputs::{Fired, Outputs},
+            outputs::{Fired, Output, Outputs},
+            workflow::is_start,
         },
         spans::{
             self, current_trace,
@@ -73,6 +74,35 @@ impl<'a> Call<'a> {
 
     /// Returns the record of another actor, as this transaction has left it. `since` is the version of its type.
     pub(super) fn read(&self, actor: &ActorId, since: u32) -> Result<Option<Encoded>, Abort> {
+        self.check_access(actor, since)?;
+
+        // Its latest state is in a `&mut self` further up the stack.
+        let is_running = actor == self.actor || self.scope.callers.contains(actor);
+        if is_running && !Bug::AllowReentry.is_planted() {
+            return Err(Failure::reentered(actor).into());
+        }
+        self.latest_record(actor)
+    }
+
+    /// Unlike [`read`](Self::read), this also works for an actor whose handler is running.
+    pub(super) fn exists(&self, actor: &ActorId, since: u32) -> Result<bool, Abort> {
+        self.check_access(actor, since)?;
+        if Bug::ExistsAsBefore.is_planted() {
+            return Ok(self.others()?.record(actor)?.is_some());
+        }
+        Ok(self.latest_record(actor)?.is_some_and(|record| ActorRecord::of(&record).exists()))
+    }
+
+    /// Whether the group, or a handler of this transaction, has queued a start of this workflow.
+    pub(super) fn is_start_queued(&self, workflow: &ActorId) -> Result<bool, Failure> {
+        let is_own = self.scope.all_outputs(self.actor, self.outputs).any(|(_, output)| {
+            matches!(output, Output::Send(to, message) if to == workflow && is_start(message))
+        });
+        Ok(is_own || self.others()?.is_start_queued(workflow))
+    }
+
+    #[inline]
+    fn check_access(&self, actor: &ActorId, since: u32) -> Result<(), Abort> {
         self.scope.check_time()?;
         self.scope.count_call()?;
         check_key(actor.key())?;
@@ -80,13 +110,11 @@ impl<'a> Call<'a> {
         if let Some(find) = self.find {
             find(&actor.type_name)?;
         }
+        Ok(())
+    }
 
-        // Its latest state is in a `&mut self` further up the stack.
-        let is_running = actor == self.actor || self.scope.callers.contains(actor);
-        if is_running && !Bug::AllowReentry.is_planted() {
-            return Err(Failure::reentered(actor).into());
-        }
-
+    #[inline]
+    fn latest_record(&self, actor: &ActorId) -> Result<Option<Encoded>, Abort> {
         let record = match self.scope.last_of(actor) {
             Some(invoked) => invoked.new.clone(),
             None => self.others()?.record(actor)?,

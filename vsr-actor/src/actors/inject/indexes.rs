@@ -12,7 +12,7 @@ use crate::{
         model::ActorId,
         state::{
             indexes::{FAILED, entries_in},
-            keys,
+            key_tables, keys,
             record::ActorRecord,
         },
     },
@@ -36,6 +36,10 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
     let versions = state.head.versions(VERSION, state.head.version);
     let mut table = Vec::new();
     for (type_name, actors) in &state.store.types {
+        if key_tables::type_of(type_name).is_some() {
+            continue;
+        }
+
         let declared = catalog.indexes_of(type_name);
         let load = find::<T>(type_name).map_err(|failure| failure.to_string())?.load;
 

@@ -19,7 +19,7 @@ use super::{
     },
     model::{Actor, ActorId, Effect, command::Command},
     state::{
-        State, effects::EffectStatus, indexes::NEEDS_OPERATOR, record::ActorRecord,
+        State, effects::EffectStatus, indexes::NEEDS_OPERATOR, key_tables, record::ActorRecord,
         versions::Versions, waiting::Cause,
     },
     wire::{
@@ -160,7 +160,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// If `A` is not the type that the group has under `A::NAME`. The same holds for the other methods.
     #[must_use]
     pub fn get<A: Actor>(&self, key: &str) -> Option<A> {
-        let record = self.state.record(&ActorId::of::<A>(key)).expect()?;
+        let record = self.state.record_or_key(&ActorId::of::<A>(key)).expect()?;
         Some(load(&ActorRecord::of(&record), self.state.head.version))
     }
 
@@ -174,14 +174,15 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
                 lists
             })
         });
-        let read = || self.state.actor_keys(A::NAME.into(), None, usize::MAX).expect();
+        let read = || self.state.all_keys(A::NAME.into(), None, usize::MAX).expect();
         let stored = lists
             .and_then(|lists| lists.get(A::NAME))
             .into_iter()
             .flat_map(move |list| list.get_or_init(read));
 
-        let in_memory =
-            self.state.store.types.get(A::NAME).filter(|_| lists.is_none()).into_iter().flatten();
+        let types = &self.state.store.types;
+        let tables = [types.get(A::NAME), types.get(&key_tables::table_of(A::NAME))];
+        let in_memory = tables.into_iter().flatten().filter(move |_| lists.is_none()).flatten();
         let copy = |record: &[u8]| load(&ActorRecord::of(record), self.state.head.version);
         let in_memory = in_memory.map(move |(key, slot)| (key.as_str(), copy(&slot.record)));
 

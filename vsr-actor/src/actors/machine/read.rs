@@ -24,7 +24,7 @@ use crate::{
             search::{Select, Source},
             stats::Stats,
         },
-        workflow_data::{listing::read_page, status::read_status},
+        workflow_data::{kept, listing::read_page, status::read_status},
     },
     encoding::on_disk::Reading,
 };
@@ -90,7 +90,7 @@ impl Read {
                 }
             }
             Self::Keys { type_name, after } => {
-                let keys = state.actor_keys(type_name, after, PAGE_MAX);
+                let keys = state.all_keys(type_name, after, PAGE_MAX);
                 keys.map(|keys| Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect())))
             }
             Self::Events { after, filter } => {
@@ -163,7 +163,7 @@ fn stored(
 ) -> Reading<Result<Option<StoredActor>, Failure>> {
     let actor_type = (binary.find)(&actor.type_name);
     let versions = state.head.versions(binary.version, state.head.version);
-    let reading = match (state.record(actor), &actor_type) {
+    let reading = match (state.record_or_key(actor), &actor_type) {
         // `upgrade` must not run on the replica's task.
         (Reading::Now(Some(record)), Ok(actor_type))
             if actor_type.is_outdated(&ActorRecord::of(&record), versions) =>
@@ -174,9 +174,14 @@ fn stored(
     };
 
     let actor = actor.clone();
+    let is_of_saga = state.head.sagas.types.contains(&actor.type_name);
     reading.map(move |record| {
         let Some(record) = record else { return Ok(None) };
-        decoded(actor_type?, &actor, &ActorRecord::of(&record), versions).map(Some)
+        let mut stored = decoded(actor_type?, &actor, &ActorRecord::of(&record), versions)?;
+        if is_of_saga && let Some(marked) = kept::expanded(&stored.state, true) {
+            stored.state = marked;
+        }
+        Ok(Some(stored))
     })
 }
 

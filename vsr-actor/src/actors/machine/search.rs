@@ -17,10 +17,9 @@ use crate::{
         state::{
             State,
             indexes::{FAILED, LISTED, id_of},
-            keys,
-            layers::{self, LowerLayers},
+            key_tables, keys,
+            layers::LowerLayers,
             record::ActorRecord,
-            scans,
             store::Store,
             versions::Versions,
         },
@@ -28,6 +27,7 @@ use crate::{
             range::Range,
             search::{Rows, Search, Select, Source},
         },
+        workflow_data::kept,
     },
     encoding::on_disk::{ReadError, Reading},
     guard::{self, Code, Fault, Site},
@@ -144,7 +144,7 @@ impl Search {
 
         let from = (self.type_name.clone(), after);
         let limits = (self.limit, PAGE_BYTES);
-        let scan = scans::actor_keys(&state.store, state.below.as_ref(), from, limits);
+        let scan = key_tables::actor_keys(&state.store, state.below.as_ref(), from, limits);
         Ok(scan.map(|(keys, has_more)| {
             let entries = keys.iter().map(|key| (key.clone(), key.as_bytes().into())).collect();
             Ok(Candidates { entries, has_more })
@@ -237,7 +237,8 @@ impl PageReader {
             }
 
             let actor = ActorId { key, type_name: search.type_name.clone() };
-            let stored = layers::record(&self.store, self.lower_layers.as_ref(), &actor).wait()?;
+            let stored =
+                key_tables::record(&self.store, self.lower_layers.as_ref(), &actor).wait()?;
             let record = stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
             match self.value_of(&actor, &record) {
                 Ok(value) => {
@@ -299,6 +300,11 @@ pub(in crate::actors) fn current_state(
     record: &ActorRecord<'_>,
     versions: Versions,
 ) -> Result<Encoded, Failed> {
+    if actor_type.is_workflow
+        && let Some(state) = kept::expanded(record.state, false)
+    {
+        return Ok(state);
+    }
     if !actor_type.is_outdated(record, versions) {
         return Ok(Encoded(record.state.into()));
     }

@@ -18,6 +18,7 @@ use crate::{
             State,
             effects::Kind,
             indexes::FAILED,
+            key_tables,
             record::ActorRecord,
             resident::shortened,
             scans::{Need, actors},
@@ -140,7 +141,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         let mut survey = self.survey_with(Findings::default(), tries_migration);
         for next in actors {
             let (actor, record) = next?;
-            if !survey.is_retired_workflow(&actor.type_name) {
+            let is_kept_key = key_tables::type_of(&actor.type_name).is_some();
+            if !is_kept_key && !survey.is_retired_workflow(&actor.type_name) {
                 survey.check_actor(&actor, &ActorRecord::of(&record));
             }
         }
@@ -153,7 +155,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     fn check_findings(&self, findings: Findings) -> Result<(), on_disk::Failed> {
         let Some(reason) = findings.reasons.into_iter().next() else { return Ok(()) };
         // A backup must stay usable for the binary that has written it. One that knows none of its types is another program.
-        let mut types = self.state.store.totals.actors.keys();
+        let names = self.state.store.totals.actors.keys();
+        let mut types = names.map(|name| key_tables::type_of(name).unwrap_or(name));
         let is_own = types.len() == 0 || types.any(|name| (Self::BINARY.find)(name).is_ok());
         if self.state.has_results() && VERSION <= self.state.head.version && is_own {
             tracing::error!(target: "vsr::actors", count = findings.unreadable, "{reason}");
@@ -177,7 +180,9 @@ struct Survey {
 
 impl Survey {
     fn type_names(&self) -> Vec<SmolStr> {
-        self.state.store.totals.actors.keys().cloned().collect()
+        // Only the library reads a kept key, so no deploy can make one unreadable.
+        let names = self.state.store.totals.actors.keys();
+        names.filter(|name| key_tables::type_of(name).is_none()).cloned().collect()
     }
 
     fn sample(mut self) -> Result<Findings, ReadError> {

@@ -32,6 +32,12 @@ pub enum Clause {
     CompareMessages,
     KeepQuestions,
     ListUnknownWork,
+    KeepOutcomes,
+    DeletedIsUnknown,
+    AskIfChildIsGone,
+    MarkFailedCalls,
+    MarkChangingRefusals,
+    KeepPossibleLosses,
 }
 
 impl Clause {

@@ -398,6 +398,13 @@ impl Failure {
         ))
     }
 
+    pub(in crate::actors) fn repeated_start() -> Self {
+        Self::not_applicable(
+            "a handler has started a workflow whose key is taken, and has kept its own changes: settle those, discard \
+             this, and let the handler use `tx.try_start`",
+        )
+    }
+
     pub(in crate::actors) fn overloaded(limit: &str) -> Self {
         Self::Overloaded { limit: limit.into() }
     }

@@ -19,14 +19,16 @@ pub(in crate::actors) enum ActorFormat {
     Six = 6,
     /// Releases 0.1.5 and 0.1.6.
     Seven = 7,
+    Eight = 8,
 }
 
 impl ActorFormat {
-    pub(in crate::actors) const LATEST: Self = Self::Seven;
+    pub(in crate::actors) const LATEST: Self = Self::Eight;
 
     pub(in crate::actors) fn from_number(number: u8) -> Option<Self> {
-        let all =
-            [Self::One, Self::Two, Self::Three, Self::Four, Self::Five, Self::Six, Self::Seven];
+        use ActorFormat::*;
+
+        let all = [One, Two, Three, Four, Five, Six, Seven, Eight];
         all.into_iter().find(|format| format.number() == number)
     }
 
@@ -39,7 +41,8 @@ impl ActorFormat {
         match generation {
             ..=1 => Self::Five,
             2 => Self::Six,
-            _ => Self::Seven,
+            3 => Self::Seven,
+            _ => Self::Eight,
         }
     }
 
@@ -133,5 +136,15 @@ impl ActorFormat {
     /// Whether a runner's claim returns its op-number, which names the runner when it announces attempts.
     pub(in crate::actors) fn numbers_claims(self) -> bool {
         self >= Self::Seven
+    }
+
+    /// Whether the key of an expired workflow is in a table of its own, with the outcome if it is a saga.
+    pub(in crate::actors) fn has_key_tables(self) -> bool {
+        self >= Self::Eight
+    }
+
+    /// Whether an unknown outcome has an error of its own, about which a saga always asks.
+    pub(in crate::actors) fn names_unknown_outcomes(self) -> bool {
+        self >= Self::Eight
     }
 }

@@ -18,6 +18,15 @@ pub(in crate::actors) fn is_internal(message: &[u8]) -> bool {
     message.starts_with(b"\x81\xa8Internal")
 }
 
+/// Whether a workflow's message is one of the variants of `WorkflowMessage` that can start it.
+pub(in crate::actors) fn is_start(message: &[u8]) -> bool {
+    const STARTS: [&[u8]; 4] =
+        [b"\x81\xa5Start", b"\x81\xa8StartFor", b"\x81\xaaStartChild", b"\x81\xafSignalWithStart"];
+
+    let (_, message) = AskHeader::split(message);
+    STARTS.iter().any(|start| message.starts_with(start))
+}
+
 /// Returns the name under which users know this variant of `WorkflowMessage`.
 pub(in crate::actors) fn method_of(variant: &str, message: &[u8]) -> SmolStr {
     match variant {
@@ -70,6 +79,8 @@ pub enum WorkflowStatus {
     Failed,
     /// The same, for [`WorkflowError::Cancelled`](crate::actors::workflows::WorkflowError::Cancelled).
     Cancelled,
+    /// It is a saga that has expired without leaving its outcome, as all did up to release 0.1.6. It may have completed.
+    Unknown,
 }
 
 impl fmt::Display for WorkflowStatus {
@@ -81,6 +92,7 @@ impl fmt::Display for WorkflowStatus {
             Self::Completed => "completed",
             Self::Failed => "failed",
             Self::Cancelled => "cancelled",
+            Self::Unknown => "unknown",
         })
     }
 }
@@ -110,7 +122,7 @@ impl WorkflowCounts {
     ) {
         for (status, change) in [(before, -1), (after, 1)] {
             let count = match status {
-                None => continue,
+                None | Some(WorkflowStatus::Unknown) => continue,
                 Some(WorkflowStatus::Running) => &mut self.running,
                 Some(WorkflowStatus::Stuck) => &mut self.stuck,
                 Some(WorkflowStatus::UndoFailed) => &mut self.undo_failed,
@@ -135,5 +147,10 @@ impl Retention {
         let mut bytes = Vec::new();
         append(&self, &mut bytes);
         checksum(&bytes) as u32
+    }
+
+    /// Returns `None` if keys are kept forever.
+    pub(in crate::actors) fn key_fingerprint(self) -> Option<u32> {
+        (self.key != Duration::MAX).then(|| Self { result: Duration::ZERO, ..self }.fingerprint())
     }
 }

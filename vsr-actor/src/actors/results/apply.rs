@@ -116,6 +116,12 @@ impl Cursor {
                 // Until now, replicas have forgotten it at each restart.
                 head.writer.since = head.time;
             }
+            Step::BeginFormat8 => {
+                head.format.raise_to(ActorFormat::Eight);
+                for type_name in head.workflows.keys() {
+                    head.indexes.begin_pass(type_name);
+                }
+            }
             Step::FirstSaga => {
                 head.sagas.types.insert(self.actor.type_name.clone());
             }

@@ -144,6 +144,8 @@ pub(super) enum Step<'a> {
     Strike(Box<Strike>),
     /// Ends the wait for disk space.
     HasSpace,
+    /// From here on, results and snapshots may have what `bce76742` cannot read. A pass moves the kept workflow keys.
+    BeginFormat8,
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

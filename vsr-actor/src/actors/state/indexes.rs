@@ -93,15 +93,21 @@ impl Indexes {
                 continue;
             }
 
-            // An unfinished pass starts over, and still has to fill its indexes.
-            let mut unfilled = self.passes.remove(name).unwrap_or_default().unfilled;
+            let unfilled = &mut self.begin_pass(name).unfilled;
             for index in new_type.into_iter().flat_map(|new_type| &new_type.indexes) {
                 if old_type.is_none_or(|old_type| !old_type.indexes.contains(index)) {
                     unfilled.insert(index.id);
                 }
             }
-            self.passes.insert(name.clone(), Pass { unfilled, ..Pass::default() });
         }
+    }
+
+    /// An unfinished pass starts over, and still has to fill its indexes.
+    pub(in crate::actors) fn begin_pass(&mut self, type_name: &SmolStr) -> &mut Pass {
+        let pass = self.passes.entry(type_name.clone()).or_default();
+        pass.after = None;
+        pass.visited = 0;
+        pass
     }
 
     /// Moves a pass behind an actor, or ends it.

@@ -9,6 +9,7 @@ pub(super) mod history;
 pub(super) mod idempotency;
 pub(super) mod index_key;
 pub(super) mod indexes;
+pub(super) mod key_tables;
 pub(super) mod keys;
 pub(super) mod layers;
 pub(super) mod patch;

@@ -107,6 +107,12 @@ impl ResidentState {
         self.letters_of_type.values().copied().max().unwrap_or(0)
     }
 
+    /// Whether the type of this actor is halfway to having too many dead letters.
+    pub(in crate::actors) fn has_many_letters(&self, actor: &ActorId) -> bool {
+        let of_type = self.letters_of_type.get(&actor.type_name).copied().unwrap_or(0);
+        of_type >= self.limits.dead_letters_max.div_ceil(2)
+    }
+
     /// Whether the deliveries to one actor wait for an operator.
     pub(in crate::actors) fn pauses(&self, actor: &ActorId) -> bool {
         let max = self.limits.dead_letters_max;

@@ -10,6 +10,7 @@ use crate::{
             ActorFormat, ActorId, ActorLimits, Encoded, Failure, Position,
             ask::AskHeader,
             outputs::{Fired, Output, Outputs},
+            workflow::is_start,
         },
         state::{record::ActorRecord, sagas::SagaTable, versions::Versions},
     },
@@ -296,6 +297,12 @@ impl OtherActors for Member {
 
         group.defaulted.insert(actor.clone());
         Ok(None)
+    }
+
+    fn is_start_queued(&self, workflow: &ActorId) -> bool {
+        let group = self.group();
+        let mut sent = group.actors.values().flat_map(|stored| &stored.sent);
+        sent.any(|(to, message)| to == workflow && is_start(message))
     }
 
     fn outer_site(&self) -> Option<Site> {

@@ -5,6 +5,7 @@ use crate::actors::{
     state::{
         ResidentState, State,
         indexes::{IndexStats, NEEDS_OPERATOR},
+        key_tables,
         waiting::Cause,
     },
 };
@@ -43,6 +44,8 @@ pub struct Stats {
     pub has_format_6: bool,
     /// The same for format 7, which sagas need.
     pub has_format_7: bool,
+    /// The same for format 8, in which the outcome of a saga lives as long as its key.
+    pub has_format_8: bool,
     /// Whether a restore or a force has held sagas, until an operator [releases](crate::actors::ActorSystem::release_sagas) them.
     pub sagas_held: bool,
     /// The handlers and effects that are paused, because they have hung or ended the process.
@@ -109,7 +112,9 @@ pub struct Stats {
 impl Stats {
     /// Returns the group's format. It travels as flags, which the clients of earlier releases know.
     pub(in crate::actors) fn format(&self) -> ActorFormat {
-        if self.has_format_7 {
+        if self.has_format_8 {
+            ActorFormat::Eight
+        } else if self.has_format_7 {
             ActorFormat::Seven
         } else if self.has_format_6 {
             ActorFormat::Six
@@ -141,13 +146,14 @@ impl Stats {
         let (events, event_bytes) = state.event_usage();
 
         Self {
-            actors: totals.actors.iter().map(|(name, count)| (name.to_string(), *count)).collect(),
+            actors: actor_counts(&totals.actors),
             workflows: workflows.collect(),
             indexes: head.indexes.stats(),
             migrations: migrations.collect(),
             queued_messages: head.queue.len() + head.waiting.messages.len(),
             has_format_6: head.format >= ActorFormat::Six,
             has_format_7: head.format >= ActorFormat::Seven,
+            has_format_8: head.format >= ActorFormat::Eight,
             paused_code: head.pauses.paused().collect(),
             sagas_held: head.holds_sagas(),
             possible_losses: possible_losses(head),
@@ -181,6 +187,15 @@ impl Stats {
     pub(in crate::actors) fn is_erasing(&self) -> bool {
         self.is_on_disk && self.disk.erased_through < self.last_erasure
     }
+}
+
+/// The keys that workflows have left count as actors of their type.
+fn actor_counts(stored: &BTreeMap<SmolStr, u64>) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
+    for (name, count) in stored {
+        *counts.entry(key_tables::type_of(name).unwrap_or(name).into()).or_default() += count;
+    }
+    counts
 }
 
 /// Counts the workflows that need an operator, although their status does not say so.

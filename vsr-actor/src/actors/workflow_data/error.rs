@@ -88,7 +88,20 @@ pub enum WorkflowError {
         /// The reason itself.
         value: Encoded,
     },
+    /// A saga has no result, and its work may or may not stand: an operator has deleted it, or its result has expired.
+    ///
+    /// Feeds and timelines show this. A caller that waits gets [`ReplyGone`](crate::RequestError::ReplyGone), and a
+    /// parent saga asks an operator.
+    #[error("the outcome is unknown: {reason}")]
+    #[non_exhaustive]
+    Unknown {
+        /// Why it is unknown.
+        reason: String,
+    },
 }
+
+/// Why a workflow has ended without its code.
+pub(in crate::actors) const DELETED: &str = "an operator has deleted the workflow";
 
 impl From<String> for WorkflowError {
     fn from(reason: String) -> Self {
@@ -103,6 +116,20 @@ impl From<&str> for WorkflowError {
 }
 
 impl WorkflowError {
+    pub(in crate::actors) fn unknown(reason: &str) -> Self {
+        Self::Unknown { reason: reason.into() }
+    }
+
+    /// Returns the end of a deleted saga. A group without the variant for that has only its text.
+    pub(in crate::actors) fn of_deleted_saga(has_variant: bool) -> Self {
+        let error = Self::unknown(DELETED);
+        if has_variant { error } else { Self::Failed(error.to_string()) }
+    }
+
+    pub(in crate::actors) fn is_unknown(&self) -> bool {
+        matches!(self, Self::Unknown { .. }) || *self == Self::of_deleted_saga(false)
+    }
+
     pub(in crate::actors) fn shortened(mut self) -> Self {
         if let Some(text) = self.text_mut() {
             text.truncate(shortened(text).len());

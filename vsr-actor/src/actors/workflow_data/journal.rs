@@ -44,7 +44,7 @@ pub(in crate::actors) enum Entry {
     /// Precedes `Issued`, unless it has only defaults.
     Details(Details),
     /// Precedes `Done` for a step that may run only once, and for a tied call or one of an undo action that has
-    /// changed nothing.
+    /// changed nothing. In a saga, each call has one, and `false` means that it has changed something.
     Repeatable(u32, bool),
     /// A signal that counts as if it had come before the `Done` of this wait, on which the code has not acted yet.
     LateSignal(u32, Encoded),

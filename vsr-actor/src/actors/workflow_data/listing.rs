@@ -41,7 +41,7 @@ pub(in crate::actors) fn read_page(
     let effects = state.head.effects.clone();
     Reading::later(move || {
         let mut page = Vec::new();
-        // An empty page means the end, but a key that is kept without its workflow is not listed.
+        // An empty page means the end, but before format 8 a page may have only keys without workflows.
         loop {
             let (keys, has_more) = scans::actor_keys(
                 &store,

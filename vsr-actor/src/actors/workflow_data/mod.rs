@@ -5,12 +5,16 @@
 
 pub(super) mod control;
 pub(super) mod declarations;
+mod encoding;
 pub(super) mod error;
 pub(super) mod format;
 pub(super) mod inbox;
 pub(super) mod journal;
+pub(super) mod kept;
+pub(super) mod kept_end;
 pub(super) mod listing;
 pub(super) mod maintenance;
+pub(super) mod outline;
 pub(super) mod question;
 pub(super) mod reading;
 pub(super) mod reason;

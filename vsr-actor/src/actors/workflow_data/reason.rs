@@ -21,6 +21,12 @@ thread_local! {
 ///
 /// If a deploy makes a stored value undecodable, [`WorkflowError::reason`] returns `None` to a
 /// caller, and makes a workflow that calls it stuck.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be the reason for which a saga or a workflow fails",
+    label = "this refuses with `{Self}`",
+    note = "add `impl FailureReason for {Self} {{ const REASON: &str = \"a name that never changes\"; }}`",
+    note = "that needs `Serialize`, `Deserialize` and `Display`"
+)]
 pub trait FailureReason: Serialize + DeserializeOwned + Display + Send + 'static {
     /// The name under which values of this type are stored. No other type may have it, and it must never change.
     const REASON: &'static str;

@@ -1,7 +1,10 @@
 //! The status of workflows, without their journals.
 
 use super::{
-    control::Obstacle, error::WorkflowError, journal::MILLISECOND, stored::Stored,
+    control::Obstacle,
+    error::WorkflowError,
+    journal::MILLISECOND,
+    stored::{Stored, status_after},
     timeline_entry::TimelineEntry,
 };
 use crate::{
@@ -14,6 +17,9 @@ use crate::{
 use serde::{Deserialize, Serialize};
 
 /// Describes one workflow. Times are in nanoseconds since the Unix epoch.
+///
+/// A saga that has [expired](crate::actors::workflows::Workflow::RETENTION) keeps its status, version, times, commit and
+/// result. One whose status is [unknown](WorkflowStatus::Unknown) has none of them, and its numbers are 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkflowInfo {
@@ -31,7 +37,7 @@ pub struct WorkflowInfo {
     pub stuck: Option<String>,
     /// Its error, if it has ended with one.
     pub error: Option<WorkflowError>,
-    /// Its output, if it has completed. A list leaves this out.
+    /// Its output, if it has completed. A list leaves this out, and an expired saga keeps only up to 256 bytes.
     pub output: Option<Encoded>,
     /// Whether it has passed its [point of no return](crate::actors::workflows::WorkflowContext::commit).
     #[serde(default)]
@@ -68,14 +74,15 @@ pub struct WorkflowInfo {
     pub question: Option<u64>,
     /// Why it may have left work half done, or that it has ended with unread signals.
     ///
-    /// A failed workflow with the deprecated [undo
+    /// A saga is marked if it fails after a handler has failed instead of refusing, as by a panic, or if an actor has
+    /// changed something and then refused. A failed workflow with the deprecated [undo
     /// actions](crate::actors::workflows::WorkflowContext::undo) is marked in the cases that
     /// `docs/undo-actions.md` lists.
     ///
     /// `workflows attention` lists a marked workflow, and `workflows show` prints any unread
     /// signal. Compare its timeline with the receivers' records, correct any difference by hand,
-    /// and [resolve](crate::actors::ActorSystem::resolve_workflow) it. The mark only reports the
-    /// loss: the workflow keeps its status and its result, and expires as usual.
+    /// and [resolve](crate::actors::ActorSystem::resolve_workflow) it. The workflow keeps its status
+    /// and its result, and does not expire before that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_loss: Option<String>,
     /// Whether a step makes it stuck that an operator's cancellation would give up.
@@ -84,12 +91,39 @@ pub struct WorkflowInfo {
 }
 
 impl WorkflowInfo {
+    /// Returns `None` unless the workflow is stored whole.
     pub(in crate::actors) fn of(key: &str, stored: &Stored) -> Option<Self> {
+        Some(Self::with_status(key, stored.progress.status()?, stored))
+    }
+
+    /// Like [`of`](Self::of), and also describes a saga of which only the key is left.
+    pub(in crate::actors) fn of_any(key: &str, stored: &Stored) -> Option<Self> {
+        let safeguards = &stored.safeguards;
+        if safeguards.key_kept_since.is_none() || !safeguards.declared.is_saga {
+            return Self::of(key, stored);
+        }
+
+        let unknown = Self::with_status(key, WorkflowStatus::Unknown, stored);
+        let Some(end) = &safeguards.kept_end else { return Some(unknown) };
+        let result = end.result().cloned();
+        Some(Self {
+            status: status_after(&end.outcome),
+            version: end.version,
+            started_at: end.started_at * MILLISECOND,
+            ended_at: Some(end.ended_at() * MILLISECOND),
+            error: result.clone().and_then(Result::err),
+            output: result.and_then(Result::ok),
+            committed: end.is_committed,
+            ..unknown
+        })
+    }
+
+    fn with_status(key: &str, status: WorkflowStatus, stored: &Stored) -> Self {
         let Stored { progress, safeguards, .. } = stored;
         let outcome = progress.end.as_ref().map(|(_, outcome)| outcome.clone());
-        Some(Self {
+        Self {
             key: key.into(),
-            status: progress.status()?,
+            status,
             version: progress.version,
             started_at: progress.started_at * MILLISECOND,
             ended_at: progress.end.as_ref().map(|(at, _)| at * MILLISECOND),
@@ -111,7 +145,7 @@ impl WorkflowInfo {
             question: safeguards.declared.question().map(|question| question.number),
             possible_loss: safeguards.declared.possible_loss.clone(),
             is_blocked: !safeguards.blocked.is_empty(),
-        })
+        }
     }
 
     fn in_record(key: &str, record: Option<Encoded>) -> Result<Option<Self>, Failure> {

@@ -6,20 +6,20 @@ use super::{
     error::WorkflowError,
     format::Format,
     inbox::Inbox,
-    journal::{MILLISECOND, Outcome, take},
+    journal::{MILLISECOND, Outcome},
+    kept_end::KeptEnd,
     state_change::StoredState,
 };
 use crate::{
     TraceContext,
     actors::model::{
-        ActorId, Encoded, Position,
-        value::{append, as_bytes},
+        ActorId, Position,
+        clauses::Clause,
         workflow::{Retention, WorkflowStatus},
     },
     util::mix,
 };
-use bincode::error::DecodeError;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
 use vsr_core::checksum;
@@ -30,6 +30,8 @@ pub(in crate::actors) struct Stored {
     pub(in crate::actors) safeguards: Safeguards,
     /// After the end, it has only the start, the unread signals, and the latest entries without large values.
     pub(in crate::actors) journal: Vec<u8>,
+    /// Whether it has no workflow, and is stored in [format 5](super::kept).
+    pub(in crate::actors) is_compact: bool,
 }
 
 /// Times are in milliseconds since the Unix epoch.
@@ -123,6 +125,10 @@ pub(in crate::actors) struct Safeguards {
     /// Format 4 stores this last.
     #[serde(skip)]
     pub(in crate::actors) inbox: Inbox,
+    /// That of a saga of which only the key is left. Format 5 stores it. A client receives it behind everything else,
+    /// where earlier releases skip it.
+    #[serde(skip)]
+    pub(in crate::actors) kept_end: Option<Box<KeptEnd>>,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
@@ -163,15 +169,21 @@ impl Progress {
             None if self.stuck.is_some() => WorkflowStatus::Stuck,
             None => WorkflowStatus::Running,
             Some(_) if !self.open.is_empty() => WorkflowStatus::UndoFailed,
-            Some((_, Ok(_))) => WorkflowStatus::Completed,
-            Some((_, Err(WorkflowError::Cancelled))) => WorkflowStatus::Cancelled,
-            Some((_, Err(_))) => WorkflowStatus::Failed,
+            Some((_, outcome)) => status_after(outcome),
         })
     }
 
     /// Whether its code may run again.
     pub(in crate::actors) fn is_unfinished(&self) -> bool {
         self.run != 0 && (self.end.is_none() || !self.open.is_empty())
+    }
+}
+
+pub(super) fn status_after(outcome: &Outcome) -> WorkflowStatus {
+    match outcome {
+        Ok(_) => WorkflowStatus::Completed,
+        Err(WorkflowError::Cancelled) => WorkflowStatus::Cancelled,
+        Err(_) => WorkflowStatus::Failed,
     }
 }
 
@@ -183,20 +195,27 @@ impl Retention {
         safeguards: &Safeguards,
     ) -> Option<u64> {
         let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {
-            (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => {
-                return None;
-            }
+            (None, None) => return None,
+            _ if progress.is_unfinished() || safeguards.is_still_needed() => return None,
             (Some((ended_at, _)), _) if !Format::of(safeguards.seed).keeps_keys() => {
                 (*ended_at, self.result.max(self.key))
             }
             (Some((ended_at, _)), _) => (*ended_at, self.result),
-            (None, ended_at) => (ended_at?, self.key),
+            (None, Some(ended_at)) => (ended_at, self.key),
         };
 
         let kept_for = u64::try_from(kept_for.as_millis()).ok()?;
         let time = (ended_at + 1).checked_add(kept_for)?;
         // A time beyond the end of the clock never comes.
         time.checked_mul(MILLISECOND).map(|_| time)
+    }
+}
+
+impl Safeguards {
+    /// Whether a parent will ask again, or an operator has yet to dismiss a possible loss.
+    fn is_still_needed(&self) -> bool {
+        let has_loss = self.declared.possible_loss.is_some() && Clause::KeepPossibleLosses.holds();
+        has_loss || !self.turned_away.is_empty()
     }
 }
 
@@ -216,81 +235,5 @@ impl Stored {
                 self.safeguards.declared.possible_loss.as_ref().map(|_| *ended_at)
             }
         }
-    }
-
-    /// Returns the oldest format that can hold this workflow.
-    fn format_number(&self) -> u8 {
-        if self.safeguards.inbox != Inbox::default() {
-            4
-        } else if self.safeguards.declared != Declarations::default() {
-            3
-        } else if self.safeguards != Safeguards::default() {
-            2
-        } else {
-            1
-        }
-    }
-}
-
-fn decode_progress(format: u8, mut bytes: &[u8]) -> Result<(Progress, Safeguards), DecodeError> {
-    let mut progress: Progress = take(&mut bytes)?;
-    let mut safeguards = if format >= 2 { take(&mut bytes)? } else { Safeguards::default() };
-    if format >= 3 {
-        safeguards.declared = take(&mut bytes)?;
-    }
-    if format >= 4 {
-        safeguards.inbox = take(&mut bytes)?;
-    }
-    if let Some(seen) = bytes.first_chunk() {
-        progress.seen = u32::from_le_bytes(*seen).into();
-    }
-    Ok((progress, safeguards))
-}
-
-/// The journal comes first, so that a patch keeps it in place.
-impl Serialize for Stored {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        #[serde(transparent)]
-        struct Raw<'a>(#[serde(serialize_with = "as_bytes")] &'a [u8]);
-
-        let mut progress = Vec::with_capacity(256);
-        append(&self.progress, &mut progress);
-        let format = self.format_number();
-        if format >= 2 {
-            append(&self.safeguards, &mut progress);
-        }
-        if format >= 3 {
-            append(&self.safeguards.declared, &mut progress);
-        }
-        if format >= 4 {
-            append(&self.safeguards.inbox, &mut progress);
-        }
-        if let Ok(seen @ 1..) = u32::try_from(self.progress.seen)
-            && self.progress.is_unfinished()
-        {
-            progress.extend_from_slice(&seen.to_le_bytes());
-        }
-        (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for Stored {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (format, journal, progress): (u8, Encoded, Encoded) =
-            Deserialize::deserialize(deserializer)?;
-        if !matches!(format, 1..=4) {
-            return Err(D::Error::custom(format!(
-                "the workflow has format {format}, but this binary reads 1 to 4"
-            )));
-        }
-
-        let (progress, safeguards) =
-            decode_progress(format, &progress).map_err(D::Error::custom)?;
-
-        // Most messages append a few entries.
-        let mut with_room = Vec::with_capacity(journal.len() + 96);
-        with_room.extend_from_slice(&journal);
-        Ok(Self { progress, safeguards, journal: with_room })
     }
 }

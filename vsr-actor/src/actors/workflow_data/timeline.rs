@@ -25,7 +25,7 @@ const STATE_BYTES_MAX: usize = 1 << 20;
 /// What one workflow has done so far.
 ///
 /// After the end, only about the last hundred entries are kept, with values of up to 128 bytes, and
-/// the signals that the workflow has not read.
+/// the signals that the workflow has not read. A saga that has expired has only its `info`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timeline {
@@ -46,7 +46,7 @@ pub struct Timeline {
 
 impl Timeline {
     pub(in crate::actors) fn of(key: &str, stored: &Stored) -> Option<Self> {
-        let info = WorkflowInfo::of(key, stored)?;
+        let info = WorkflowInfo::of_any(key, stored)?;
         let mut reader = Reader { seed: stored.safeguards.seed, ..Reader::default() };
         for (time, entry) in entries(&stored.journal).flatten() {
             reader.read(info.started_at + time * MILLISECOND, entry);

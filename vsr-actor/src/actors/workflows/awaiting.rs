@@ -1,6 +1,6 @@
 //! The caller's side of waiting for a workflow's end.
 
-use super::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef};
+use super::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef, WorkflowStatus};
 use crate::{
     RequestError,
     actors::model::{ActorError, Encoded, Failure, Position},
@@ -28,7 +28,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// through failovers. It survives an outage of about twice the original client's deadline.
     ///
     /// Callers that repeat it with the same key and input get the same result, within the workflow's
-    /// [retention](Workflow::RETENTION). Give each input a key of its own: like [`result`](Self::result), a caller that is
+    /// [retention](Workflow::RETENTION), and for a saga [as long as its key](Workflow::KEY_RETENTION). Give each input a key of its own: like [`result`](Self::result), a caller that is
     /// later than the retention would get the result of the workflow that has the key by then.
     ///
     /// A concurrent [`signal`](Self::signal) may overtake the start. [`signal_with_start`](Self::signal_with_start) is
@@ -74,7 +74,11 @@ impl<W: Workflow> WorkflowRef<W> {
     /// and may drop the future.
     ///
     /// # Errors
-    /// [`Failure::NoWorkflow`] if it was never started or has expired, or while the start that an actor has sent is queued.
+    /// [`Failure::NoWorkflow`] if it was never started, if it is a plain workflow that has expired, or while the start
+    /// that an actor has sent is queued.
+    ///
+    /// [`RequestError::ReplyGone`] if it is a saga that is deleted during the wait, or that has expired without keeping
+    /// its result. That is no failure: its work may stand. [`status`](Self::status) says what is known.
     pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
         self.result_after(self.status_with_position().await?).await
     }
@@ -87,6 +91,12 @@ impl<W: Workflow> WorkflowRef<W> {
                     return Ok(Ok(self.0.system.connection.decode::<Run<W>, _>(&output)?));
                 }
                 WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
+                WorkflowInfo {
+                    status: WorkflowStatus::Completed | WorkflowStatus::Unknown,
+                    ..
+                } => {
+                    return Err(RequestError::ReplyGone.into());
+                }
                 _ => {}
             }
 
@@ -124,14 +134,17 @@ impl<W: Workflow> WorkflowRef<W> {
     }
 
     fn decode_end(&self, event: &[u8]) -> Awaited<W> {
-        Ok(self.0.system.connection.decode::<Run<W>, _>(event)?)
+        match self.0.system.connection.decode::<Run<W>, Result<_, WorkflowError>>(event)? {
+            Err(error) if error.is_unknown() => Err(RequestError::ReplyGone.into()),
+            result => Ok(result),
+        }
     }
 }
 
 /// Replaces the error of a read, which would claim that nothing was executed.
 fn after_start(error: ActorError) -> ActorError {
     match error {
-        ActorError::Unreadable(_) => error,
+        ActorError::Unreadable(_) | ActorError::Request(RequestError::ReplyGone) => error,
         ActorError::Failed(Failure::NoWorkflow) => RequestError::ReplyGone.into(),
         _ => RequestError::WorkflowUnanswered { reason: error.to_string() }.into(),
     }

@@ -13,6 +13,8 @@ use crate::{
 };
 use std::path::Path;
 
+const ENDED: &str = "it has ended, but one that gets as far before the deploy would become stuck";
+
 /// The result of [`Effects::check_workflows`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -24,12 +26,17 @@ pub struct WorkflowCheck {
     /// The number of those that are stuck already, and would stay so. A saga that only awaits an answer is not among them.
     pub still_stuck: u64,
     /// What the check cannot prove about the workflows that would continue, such as that a changed message is harmless.
+    /// It also has the ended workflows that the code no longer matches, because the next one to get that far during the
+    /// deploy would become stuck.
     pub warnings: Vec<(ActorId, String)>,
 }
 
 impl Effects {
     /// Replays the journal of every unfinished workflow with the registered code, and runs no step. `actors` is
     /// usually the state that [`Backup::load`](crate::Backup::load) returns.
+    ///
+    /// It also replays the workflows that have ended and not expired, as far as their [timelines](super::Timeline) have
+    /// kept the values.
     ///
     /// # Panics
     /// If the actors are on a disk that fails.
@@ -80,7 +87,13 @@ impl Effects {
         });
         let replayed = match (stored, self.workflows.get(actor.type_name())) {
             (Err(failure), _) => Err(failure.to_string()),
-            (Ok(stored), _) if !stored.progress.is_unfinished() => return,
+            (Ok(stored), code) if !stored.progress.is_unfinished() => {
+                let replayed = code.map(|code| Replay::check_ended(code, version, actor, &stored));
+                if let Some(Err(reason)) = replayed {
+                    check.warnings.push((actor.clone(), format!("{ENDED}: {reason}")));
+                }
+                return;
+            }
             (Ok(stored), Some(code)) => {
                 Replay::of(code, version, actor, &stored).map(|replay| replay.warnings())
             }

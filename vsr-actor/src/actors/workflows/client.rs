@@ -67,7 +67,8 @@ impl<W: Workflow> WorkflowRef<W> {
         self.0.request(WorkflowMessage::Cancel).await
     }
 
-    /// Returns how far the workflow has got, or `None` if it does not exist.
+    /// Returns how far the workflow has got, or `None` if it does not exist. A saga has a status for as long as its
+    /// [key](Workflow::KEY_RETENTION) is taken.
     pub async fn status(&self) -> Result<Option<WorkflowInfo>, ActorError> {
         Ok(self.status_with_position().await?.0)
     }
@@ -78,9 +79,17 @@ impl<W: Workflow> WorkflowRef<W> {
     ) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
         check_key(self.0.id.key())?;
         match self.0.system.connection.read(Read::Workflow(self.0.id.clone())).await? {
-            ReadAnswer::Workflow(info, position) => Ok((info.map(|info| *info), position)),
+            ReadAnswer::Workflow(Some(info), position) => Ok((Some(*info), position)),
+            ReadAnswer::Workflow(None, _) => self.status_of_key().await,
             _ => Err(wrong_answer()),
         }
+    }
+
+    /// The first read leaves an expired saga out, because clients of earlier releases would wait forever for an output
+    /// that was not kept.
+    async fn status_of_key(&self) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
+        let (run, position) = self.0.state().await?;
+        Ok((WorkflowInfo::of_any(self.0.id.key(), &run.stored), position))
     }
 }
 
@@ -162,7 +171,7 @@ impl ActorSystem {
     }
 
     /// Removes a workflow without running its undo actions, and frees its key. Its steps are not tried again, its
-    /// children run on, and those who await it get an error.
+    /// children run on, and those who await it get an error. For a saga, that says that the outcome is unknown.
     ///
     /// A repeated start then does the work again, with new step keys. The command
     /// `workflows delete` also names the operations that an unfinished workflow leaves behind.

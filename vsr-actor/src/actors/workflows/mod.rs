@@ -88,6 +88,7 @@ mod reports;
 mod run;
 mod runner;
 pub mod saga;
+mod starting;
 mod state;
 mod stated_value;
 mod test_workflow;
@@ -111,6 +112,7 @@ pub use messages::WorkflowMessage;
 pub use pending::Pending;
 pub use registration::{WorkflowCode, WorkflowList};
 pub use run::Run;
+pub use starting::KeyTaken;
 pub use state::{WorkflowState, WorkflowUpdate};
 pub use test_workflow::TestWorkflow;
 
@@ -140,18 +142,22 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// The version that introduced this type. Starts are refused until that version is active.
     const SINCE: u32 = 0;
 
-    /// How long after its end the result is kept, and the key stays taken. `Duration::MAX` keeps both forever.
+    /// How long after its end a workflow is kept, with its result, state and timeline. It then *expires*, unless it is a
+    /// [possible loss](WorkflowInfo::possible_loss). `Duration::MAX` keeps it forever.
     const RETENTION: Duration = Duration::from_secs(24 * 3600);
 
-    /// How long after its end the key stays taken, if that is longer than [`RETENTION`](Self::RETENTION). Only the key and
-    /// a fingerprint of the input are kept that long, so that a late repeat of the start does nothing.
+    /// How long after its end the key stays taken, if that is longer than [`RETENTION`](Self::RETENTION), so that a late
+    /// repeat of the start does nothing.
     ///
     /// The default is zero, and forever with [`#[saga]`](macro@crate::saga). With `Duration::MAX`,
     /// a repeated start never runs again.
     ///
-    /// While only its workflow key is kept, a workflow has no status and no result. `status()`
-    /// returns `None` although `start` returns `false`, and `result()` and `cancel()` fail with
-    /// [`NoWorkflow`](super::Failure::NoWorkflow).
+    /// A saga keeps its status, its times and its result with the key, so keep personal data out of its output and its
+    /// errors. An output above 256 bytes is dropped, and a larger error is shortened. Callers then still learn from
+    /// [`status`](WorkflowRef::status) that the saga has completed.
+    ///
+    /// A plain workflow keeps only a fingerprint of its input. `status()` then returns `None` although `start` returns
+    /// `false`, and `result()` and `cancel()` fail with [`NoWorkflow`](super::Failure::NoWorkflow).
     const KEY_RETENTION: Duration = Duration::ZERO;
 
     /// Whether a key is never used again for other work, as holds for order numbers.
@@ -159,7 +165,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
     /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
     /// deleted, or has expired after an undo. A completed key stays taken, unless [`KEY_RETENTION`](Self::KEY_RETENTION) is set.
-    /// So a few bytes stay permanently.
+    /// `docs/reference/limits.md` says how many bytes it takes.
     ///
     /// [`#[saga]`](macro@crate::saga) sets it. Without it, each start draws new step keys, and a
     /// child derives its step keys from its parent's.
@@ -167,6 +173,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
 
     /// Whether a signal may go unread, as a second approval may. Otherwise a workflow that ends with one is shown to an
     /// operator as a [possible loss](WorkflowInfo::possible_loss), because its sender was told that it was accepted.
+    /// A signal of the type `()` may always go unread.
     const IGNORES_UNREAD_SIGNALS: bool = false;
 
     /// Which fields of its input, signals, state and results a higher version may drop. With

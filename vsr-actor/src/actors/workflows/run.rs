@@ -12,7 +12,6 @@ use crate::actors::{
         context::ActorContext,
         declared::{Index, Reads},
         repeats::compare,
-        transaction::Transaction,
     },
     model::{
         Actor, Encoded, Failure, MigrationRules, Publish,
@@ -33,6 +32,7 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 use std::{
+    any::TypeId,
     fmt,
     marker::PhantomData,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -41,7 +41,7 @@ use std::{
 /// The actor type of the workflows `W`, as in `Actors<(Product, Run<Order>)>`. Its event is the workflow's result.
 ///
 /// # From an actor
-/// An actor starts a workflow with `cx.start(key, input)`. To signal or cancel one, it sends a
+/// A transaction starts a workflow with [`try_start`](crate::actors::Transaction::try_start). To signal or cancel one, it sends a
 /// [`WorkflowMessage`](super::WorkflowMessage) to this actor type. Send that with `cx.ask` if it
 /// can fail, as a late signal does, because a failed `cx.send` becomes a dead letter.
 #[derive(Serialize, Deserialize)]
@@ -53,7 +53,7 @@ pub struct Run<W> {
 }
 
 impl<W: Workflow> Run<W> {
-    /// Returns the status, or `None` if the workflow was never started.
+    /// Returns the status, or `None` if the workflow was never started or has expired.
     #[must_use]
     pub fn status(&self) -> Option<WorkflowStatus> {
         self.stored.progress.status()
@@ -244,7 +244,9 @@ impl<W: Workflow> Actor for Run<W> {
         let rules = Rules {
             retention: retention::<W>(),
             has_unique_keys: W::UNIQUE_KEYS,
-            ignores_unread_signals: W::IGNORES_UNREAD_SIGNALS,
+            // The signal of a workflow that declares none is `()`, which carries nothing that could be lost.
+            ignores_unread_signals: W::IGNORES_UNREAD_SIGNALS
+                || TypeId::of::<W::Signal>() == TypeId::of::<()>(),
             customer,
             compare: compare::<W>,
             find_update: declared_update::<W>,
@@ -302,23 +304,5 @@ impl<W: Workflow> Index for NeedsOperator<W> {
         // Many possible losses must not hide a workflow that is stuck.
         let rank = u64::from(!run.stored.progress.is_unfinished()) << 63;
         run.stored.needs_operator_since().map(|since| rank | since)
-    }
-}
-
-impl<A: Actor> ActorContext<'_, A> {
-    /// Starts a workflow, unless its key is taken.
-    ///
-    /// The start is queued like any [message](Self::send). So a caller who learns the key from this handler's reply may
-    /// briefly get [`NoWorkflow`](crate::actors::Failure::NoWorkflow), and should then repeat the request.
-    pub fn start<W: Workflow>(&mut self, key: impl AsRef<str>, input: W) {
-        self.send::<Run<W>>(key, WorkflowMessage::Start(input));
-    }
-}
-
-// Like the other methods that a transaction repeats, so that their arguments may use it.
-#[doc(hidden)]
-impl<A: Actor> Transaction<'_, '_, A> {
-    pub fn start<W: Workflow>(&mut self, key: impl AsRef<str>, input: W) {
-        self.0.start(key, input);
     }
 }

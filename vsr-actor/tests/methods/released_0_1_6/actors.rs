@@ -80,6 +80,7 @@ impl Purse {
         tx.tell("by-message", Receive { cents });
         tx.set_timer(&name, MINUTE, payment("by-timer", cents).into());
         tx.effect(Wire { cents });
+        #[expect(deprecated, reason = "release 0.1.6 has this call")]
         tx.start(name, Purchase::default());
 
         // The timer debits its own share.

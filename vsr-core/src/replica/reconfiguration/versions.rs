@@ -47,8 +47,14 @@ pub(super) const HAS_WINDOWS: u128 = 1 << 36;
 /// The bit of a binary that logs results, and whose release is later than `a2346846`.
 const READS_THIRD_RESULTS: u128 = 1 << 37;
 
+/// The bit of a binary that logs results, and whose release is later than `bce76742`.
+const READS_FOURTH_RESULTS: u128 = 1 << 38;
+
+/// Each of these bits stands for one more generation of results.
+const GENERATIONS: u128 = READS_LATER_RESULTS | READS_THIRD_RESULTS | READS_FOURTH_RESULTS;
+
 /// What this release reports if it can log results.
-const RESULT_FLAGS: u128 = CAN_LOG_RESULTS | READS_LATER_RESULTS | READS_THIRD_RESULTS;
+const RESULT_FLAGS: u128 = CAN_LOG_RESULTS | GENERATIONS;
 
 /// The version that executes the operations after `since`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -166,7 +172,7 @@ impl Replica {
             build.version >= self.version() && self.config.members.contains(&build.id)
         });
         let common = builds.fold(RESULT_FLAGS, |common, build| common & build.flags);
-        1 + (common & (READS_LATER_RESULTS | READS_THIRD_RESULTS)).count_ones() as u8
+        1 + (common & GENERATIONS).count_ones() as u8
     }
 
     fn members_with(&self, flag: u128) -> Vec<ReplicaId> {

@@ -13,6 +13,9 @@ use crate::{
 use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
 use vsr_actor::actors::{ActorId, ActorTypes};
 
+/// The most warnings that are printed for one type. Those about calls name their actors, so each workflow may have its own.
+const WARNINGS_MAX: usize = 100;
+
 pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
     app: &App,
     make: Option<&MakeEffects<S>>,
@@ -64,19 +67,28 @@ pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
 
 /// Prints each warning once, because the workflows of one type often share theirs.
 fn print_warnings(warnings: &[(ActorId, String)]) {
-    let mut keys = BTreeMap::<_, Vec<_>>::new();
+    let mut types = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
     for (workflow, warning) in warnings {
-        keys.entry((workflow.type_name(), warning)).or_default().push(workflow.key());
+        let keys = types.entry(workflow.type_name()).or_default();
+        keys.entry(warning).or_default().push(workflow.key());
     }
 
-    for ((name, warning), keys) in keys {
-        let others =
-            if keys.len() > 1 { format!(" and {} more", keys.len() - 1) } else { String::new() };
-        eprintln!(
-            "warning: {} {}{others}: {}",
-            json::word(name),
-            json::word(keys[0]),
-            json::harmless(warning)
-        );
+    for (name, warnings) in types {
+        let name = json::word(name);
+        for (warning, keys) in warnings.iter().take(WARNINGS_MAX) {
+            let others = if keys.len() > 1 {
+                format!(" and {} more", keys.len() - 1)
+            } else {
+                String::new()
+            };
+            eprintln!(
+                "warning: {name} {}{others}: {}",
+                json::word(keys[0]),
+                json::harmless(warning)
+            );
+        }
+        if let Some(omitted @ 1..) = warnings.len().checked_sub(WARNINGS_MAX) {
+            eprintln!("warning: {name} has {omitted} more warnings");
+        }
     }
 }

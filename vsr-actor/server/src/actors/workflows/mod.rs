@@ -199,7 +199,8 @@ enum Action<S: Args> {
     Delete(One),
     /// Replays the unfinished workflows of a backup with this binary's code, and fails if any would become stuck.
     ///
-    /// It runs no step and needs no server.
+    /// It also replays the ended workflows that the backup still has, and warns if the code no
+    /// longer matches them. It runs no step and needs no server.
     Check {
         /// The backup; `-` reads it from standard input.
         file: PathBuf,

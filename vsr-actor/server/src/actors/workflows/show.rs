@@ -12,7 +12,7 @@ use crate::actors::{
 use std::collections::BTreeMap;
 use vsr_actor::actors::{
     ActorId, ActorSystem, Failure, Stats,
-    workflows::{Timeline, TimelineEntry},
+    workflows::{Timeline, TimelineEntry, WorkflowStatus},
 };
 
 /// Each descendant costs a read, so only this many pending children are asked for their errors, down to this depth.
@@ -94,12 +94,13 @@ impl Details {
             .state
             .as_ref()
             .map(|state| if state.is_empty() { "the default".into() } else { json::value(state) });
+        let is_known = info.status != WorkflowStatus::Unknown;
         let mut facts = vec![
             ("status", Some(info.status.to_string())),
             ("reason", rows::reason(info).as_deref().map(json::string)),
             ("possible loss", info.possible_loss.clone()),
-            ("version", Some(info.version.to_string())),
-            ("started", Some(time(info.started_at))),
+            ("version", is_known.then(|| info.version.to_string())),
+            ("started", is_known.then(|| time(info.started_at))),
             ("ended", info.ended_at.map(time)),
             ("input", input.as_ref().map(json::value)),
             ("state", state),

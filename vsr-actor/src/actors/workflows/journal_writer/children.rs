@@ -60,8 +60,7 @@ impl JournalWriter<'_, '_> {
 
     pub(super) fn can_run_again(&self) -> bool {
         let has_failed = matches!(self.progress.end, Some((_, Err(_))));
-        let needs_operator =
-            self.progress.is_unfinished() || self.safeguards.declared.possible_loss.is_some();
+        let needs_operator = self.progress.is_unfinished() || self.may_have_left_work();
         (has_failed || self.safeguards.undone_by.is_some()) && !needs_operator
     }
 
@@ -81,7 +80,9 @@ impl JournalWriter<'_, '_> {
             return accepted;
         };
         self.safeguards.turned_away.remove(&waiter.run);
-        let is_undone = self.safeguards.undone_by.is_some_and(|run| run != waiter.run);
+        // The key of a failed child counts as undone too, so that its owner can start it again.
+        let is_undone = self.safeguards.undone_by.is_some_and(|run| run != waiter.run)
+            && !matches!(self.outcome(), Some(Err(_)));
 
         match (accepted.and(self.check_parent(&sender)), starter) {
             (Err(Failure::TooLarge { .. }), Starter::Parent(parent)) => {
@@ -97,12 +98,18 @@ impl JournalWriter<'_, '_> {
                     (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
                 self.turn_away(sender, waiter, Obstacle::UndoneChild(start));
             }
-            (Ok(()), _) => match self.progress.end.clone() {
-                Some((_, outcome)) => self.tell(sender, waiter, outcome),
+            (Ok(()), _) => match self.outcome().cloned() {
+                Some(outcome) => self.tell(sender, waiter, outcome),
                 None => self.progress.parents.push((sender, waiter)),
             },
         }
         Ok(())
+    }
+
+    /// Returns the result of a workflow that has ended, or that of an expired saga if its key has it.
+    fn outcome(&self) -> Option<&Outcome> {
+        let own = self.progress.end.as_ref().map(|(_, outcome)| outcome);
+        own.or_else(|| self.safeguards.kept_end.as_ref()?.result())
     }
 
     fn turn_away(&mut self, parent: ActorId, waiter: Waiter, obstacle: Obstacle) {
@@ -111,7 +118,7 @@ impl JournalWriter<'_, '_> {
     }
 
     fn check_parent(&self, parent: &ActorId) -> Result<(), Failure> {
-        if self.safeguards.key_kept_since.is_some() {
+        if self.safeguards.key_kept_since.is_some() && self.outcome().is_none() {
             return Err(Failure::NoWorkflow);
         }
         if parent == self.call.actor && self.format().tracks_children() {
@@ -151,7 +158,7 @@ impl JournalWriter<'_, '_> {
     pub(super) fn mark_undone(&mut self, parent: u64) {
         let is_kept_child =
             self.safeguards.key_kept_since.is_some() && self.safeguards.parent.is_some();
-        if matches!(self.progress.end, Some((_, Ok(_)))) || is_kept_child {
+        if matches!(self.outcome(), Some(Ok(_))) || is_kept_child {
             self.safeguards.undone_by = Some(parent);
             self.undo_children(parent);
         } else if self.is_saga() && self.progress.end.is_some() {
@@ -237,7 +244,12 @@ impl JournalWriter<'_, '_> {
         }
         if self.is_saga() && failure == Failure::NoWorkflow {
             // The child has run before, and only its key is left.
-            self.failed_after_commit(id, failure.into());
+            let error = if self.call.format.names_unknown_outcomes() {
+                WorkflowError::unknown("the child has run before, and its result has expired")
+            } else {
+                failure.into()
+            };
+            self.failed_after_commit(id, error);
         } else {
             self.replied(id, Some(Err(failure)));
         }

@@ -231,7 +231,7 @@ impl JournalWriter<'_, '_> {
             }
             Command::End(outcome) => {
                 if outcome.is_err() && !self.is_saga() {
-                    self.mark_possible_loss(decision.has_loose_step);
+                    self.mark_half_done(decision.has_loose_step);
                 }
                 self.end_for_good(outcome, &decision.leftovers);
             }
@@ -253,10 +253,13 @@ impl JournalWriter<'_, '_> {
         is_tied: bool,
     ) -> Option<Outcome> {
         let waiter = self.waiter(label.id);
+        let asks_if_changed = if self.is_saga() {
+            awaits_reply
+        } else {
+            is_tied && awaits_reply || self.safeguards.is_undoing
+        };
         let message = match label.kind {
-            Kind::Call
-                if is_tied && awaits_reply || self.safeguards.is_undoing && !self.is_saga() =>
-            {
+            Kind::Call if asks_if_changed => {
                 let changed = Control::Replied(waiter).into_message();
                 let unchanged = Control::RepliedUnchanged(waiter).into_message();
                 AskHeader::AskIfChanged { changed, unchanged }.with(&message)

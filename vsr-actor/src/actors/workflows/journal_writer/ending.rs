@@ -1,14 +1,17 @@
 //! The end of a workflow, and what remains of it.
 
-use super::JournalWriter;
+use super::{JournalWriter, losses::UNREAD};
 use crate::{
     actors::{
         model::{
-            Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus,
+            Failure, clauses::Clause, limits::at_most, outputs::Output, workflow::WorkflowStatus,
         },
         workflow_data::{
             control::{Control, Leftovers},
-            journal::{Entry, Outcome, entries, no_value},
+            error::DELETED,
+            journal::{Entry, Outcome, entries},
+            kept_end::KeptEnd,
+            outline::outline,
             stored::{PendingOperation, Progress, Safeguards},
         },
         workflows::{WorkflowError, replay::inferred::FOLLOWED},
@@ -17,15 +20,7 @@ use crate::{
 };
 use std::mem::take;
 
-/// The entries that stay after the end, for the timeline.
-const KEPT_ENTRIES: usize = 200;
-
-/// The largest result or input of an operation that stays with them.
-const KEPT_VALUE_BYTES: usize = 128;
-
 pub(super) const NOTE_BYTES_MAX: u64 = 4096;
-
-const UNREAD: &str = "it has ended without reading a signal that it had accepted";
 
 /// A time beyond the end of the clock. A key that is kept since then never expires.
 const NEVER: u64 = u64::MAX / 2;
@@ -66,6 +61,9 @@ impl JournalWriter<'_, '_> {
         if self.safeguards.unread_signals > 0 {
             self.report_unread_signals();
         }
+        if self.is_saga() {
+            self.mark_hidden_faults(&entries);
+        }
         self.safeguards.inbox.last_state = None;
         *self.journal = outline(entries);
     }
@@ -79,10 +77,7 @@ impl JournalWriter<'_, '_> {
         }
 
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, count, "a workflow has ended with unread signals");
-        if self.call.format.records_possible_losses() {
-            let loss = &mut self.safeguards.declared.possible_loss;
-            *loss = Some(loss.take().map_or(UNREAD.into(), |other| format!("{other}; {UNREAD}")));
-        }
+        self.add_possible_loss(UNREAD);
     }
 
     /// Ends the workflow until an operator retries it, which completes the operation `id`.
@@ -96,24 +91,6 @@ impl JournalWriter<'_, '_> {
         self.end(Err(error));
         self.progress.open = timers;
         self.progress.open.push((id, PendingOperation::Operator));
-    }
-
-    /// Shows an operator a failure that may have left work half done. Only a saga could have prevented that.
-    pub(super) fn mark_possible_loss(&mut self, has_loose_step: bool) {
-        let has_undone = self.safeguards.is_undoing;
-        let reason = if self.safeguards.is_committed {
-            "it has failed after its commit, so its earlier work stands"
-        } else if has_undone && self.is_restored() {
-            "it has run undo actions after a restore, and may have done more after the backup"
-        } else if has_undone && has_loose_step {
-            "it has run undo actions beside a step that was given up or dropped, which may have taken effect"
-        } else {
-            return;
-        };
-
-        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, reason, "a failed workflow may have left work half done");
-        self.safeguards.declared.possible_loss =
-            self.call.format.records_possible_losses().then(|| reason.into());
     }
 
     /// Whether a receiver may still be working for this workflow.
@@ -179,8 +156,12 @@ impl JournalWriter<'_, '_> {
     pub(super) fn delete(&mut self) {
         if self.progress.run != 0 && self.progress.end.is_none() {
             // Its parent must not take this for the end of a saga, which leaves nothing standing.
-            self.safeguards.declared.is_saga = false;
-            self.end(Err("an operator has deleted the workflow".into()));
+            let was_saga = take(&mut self.safeguards.declared.is_saga);
+            self.end(Err(if was_saga && Clause::DeletedIsUnknown.holds() {
+                WorkflowError::of_deleted_saga(self.call.format.names_unknown_outcomes())
+            } else {
+                DELETED.into()
+            }));
         }
         // The next workflow with this key is new work, so its steps need other keys.
         if self.rules.has_unique_keys && self.call.format.seeds_workflows() {
@@ -189,7 +170,7 @@ impl JournalWriter<'_, '_> {
         self.forget();
     }
 
-    /// Removes the result, and the key unless that is kept for longer.
+    /// Removes the workflow. Its key stays if that is kept for longer, and with it the outcome of a saga.
     pub(super) fn expire(&mut self) {
         let is_completed = self.progress.status() == Some(WorkflowStatus::Completed);
         let has_undone = !is_completed && (self.safeguards.is_undoing || self.is_saga());
@@ -208,8 +189,12 @@ impl JournalWriter<'_, '_> {
         };
         let fingerprint = self.progress.input_fingerprint;
 
+        let kept_end = self.end_to_keep();
+
         // A saga may still undo this child, or start it again.
         let undone_by = self.safeguards.owner.filter(|_| self.can_run_again());
+        // No later parent may take the output for work that stands.
+        let undone_by = undone_by.or(self.safeguards.undone_by.filter(|_| kept_end.is_some()));
         let is_needed = undone_by.is_some() || self.safeguards.declared.is_exclusive;
         let family =
             is_needed.then(|| (self.safeguards.parent.take(), take(&mut self.safeguards.children)));
@@ -224,8 +209,17 @@ impl JournalWriter<'_, '_> {
             self.progress.input_fingerprint = fingerprint;
             self.safeguards.key_kept_since = kept_since;
             self.safeguards.undone_by = undone_by;
+            self.safeguards.kept_end = kept_end;
             (self.safeguards.parent, self.safeguards.children) = family.unwrap_or_default();
         }
+    }
+
+    fn end_to_keep(&self) -> Option<Box<KeptEnd>> {
+        let is_kept =
+            self.is_saga() && self.call.format.has_key_tables() && Clause::KeepOutcomes.holds();
+        let Progress { version, started_at, end, .. } = &*self.progress;
+        let end = end.as_ref().filter(|_| is_kept)?;
+        Some(Box::new(KeptEnd::new(*version, *started_at, self.safeguards.is_committed, end)))
     }
 
     fn forget(&mut self) {
@@ -259,37 +253,4 @@ fn mark_unread(entries: &mut [(u64, Entry)], leftovers: &Leftovers) -> u64 {
         index += 1;
     }
     unread
-}
-
-/// Returns a journal with the start, the unread signals, and the latest entries without their large values.
-fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
-    let first_kept = entries.len().saturating_sub(KEPT_ENTRIES);
-    let mut journal = Vec::new();
-    for (index, (time, mut entry)) in entries.into_iter().enumerate() {
-        match &mut entry {
-            Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
-            Entry::Answered(_, answer) => {
-                _ = answer.value.take_if(|value| value.len() > KEPT_VALUE_BYTES)
-            }
-            Entry::Update(name, _) | Entry::UpdateDifference(name, _) => {
-                entry = Entry::Update(name.clone(), Default::default())
-            }
-            Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
-            Entry::Details(details) => {
-                _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES)
-            }
-            _ => {}
-        }
-
-        let is_kept = match entry {
-            Entry::Start { .. } | Entry::UnreadSignal(_) => true,
-            Entry::Details(_) => index + 1 >= first_kept,
-            Entry::Terms(_) => index + 2 >= first_kept,
-            _ => index >= first_kept,
-        };
-        if is_kept {
-            append(&(time, entry), &mut journal);
-        }
-    }
-    journal
 }

@@ -5,6 +5,7 @@ mod children;
 mod decisions;
 mod ending;
 mod lookahead;
+mod losses;
 mod outcomes;
 mod questions;
 mod queue;
@@ -35,6 +36,7 @@ use crate::{
     },
     util::mix,
 };
+use std::mem;
 
 /// An actor's answer to a call.
 type Answer = Result<Encoded, Failure>;
@@ -86,7 +88,7 @@ pub(super) struct JournalWriter<'a, 'b> {
 impl<'a, 'b> JournalWriter<'a, 'b> {
     /// Returns whether the workflow has changed. A failure drops all changes, as that of any handler does.
     pub(super) fn handle(
-        Stored { progress, safeguards, journal }: &'a mut Stored,
+        Stored { progress, safeguards, journal, is_compact }: &'a mut Stored,
         call: &'a mut Call<'b>,
         rules: Rules,
         input: Result<Input, Failure>,
@@ -110,7 +112,12 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         }
 
         let after = journal_writer.progress.status();
+        let was_compact = mem::replace(
+            is_compact,
+            after.is_none() && journal_writer.call.format.has_key_tables(),
+        );
         let outputs = &mut *journal_writer.call.outputs;
+        outputs.may_use_key_table = was_compact || *is_compact;
         outputs.status = (before != after).then_some((before, after));
         outputs.trace = journal_writer.safeguards.trace.or(outputs.trace);
         outputs.limits_own_size =
@@ -124,8 +131,13 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
     fn dispatch(&mut self, input: Input) -> Result<bool, Failure> {
         let has_only_key = self.safeguards.key_kept_since.is_some();
+        let has_outcome = self.safeguards.kept_end.is_some();
         match input {
-            Input::Start(input, starter) => self.start(&input, starter),
+            Input::Start(input, starter) => {
+                let is_new = self.start(&input, starter)?;
+                self.call.outputs.is_repeated_start = !is_new && starter.waiter().is_none();
+                Ok(is_new)
+            }
             Input::SignalWithStart(input, signal) => {
                 let is_new = self.start(&input, Starter::Caller)?;
                 if has_only_key {
@@ -144,6 +156,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 Ok(true)
             }
             Input::Delete => Err(Failure::NoWorkflow),
+            Input::Signal(_) | Input::Update(..) if has_outcome => Err(Failure::WorkflowEnded),
+            Input::Cancel | Input::Abandon | Input::Retry | Input::Resolve(_) if has_outcome => {
+                Ok(false)
+            }
             _ if self.progress.run == 0 => Err(Failure::NoWorkflow),
             Input::Signal(signal) => self.signal(signal).map(|()| true),
             Input::Update(name, update, patience) => self.update(name.into(), update, patience),
@@ -281,7 +297,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 self.note_only_run(id);
                 self.keep_for_good(id, outcome, attempts);
             }
-            Control::Replied(Waiter { run, id }) if run == own => self.replied(id, answer),
+            Control::Replied(Waiter { run, id }) if run == own => {
+                self.note_changed(id);
+                self.replied(id, answer);
+            }
             Control::RepliedUnchanged(Waiter { run, id }) if run == own => {
                 self.note_unchanged(id);
                 self.replied(id, answer);

@@ -8,6 +8,7 @@ use crate::actors::{
     model::Failure,
     workflow_data::{
         control::{Control, Obstacle},
+        error::DELETED,
         journal::{Attempts, Entry, Outcome},
         stored::PendingOperation,
         terms::Role,
@@ -25,6 +26,11 @@ fn size_of(outcome: &Outcome) -> usize {
 impl JournalWriter<'_, '_> {
     /// Takes the outcome of a step or a child.
     pub(super) fn finish(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
+        // A plain workflow may pass a child's error on, but its own outcome is known.
+        let outcome = match outcome {
+            Err(error) if error.is_unknown() && !self.is_saga() => Err(DELETED.into()),
+            outcome => outcome,
+        };
         if !self.format().waits_at_limits() {
             return self.record(id, outcome, attempts);
         }
@@ -108,6 +114,13 @@ impl JournalWriter<'_, '_> {
     /// Only the retry of an undo action repeats operations.
     pub(super) fn note_only_run(&mut self, id: u32) {
         if self.safeguards.is_undoing && self.open(id).is_some() {
+            self.append_uncounted(&Entry::Repeatable(id, false), 0);
+        }
+    }
+
+    /// Only the code knows whether a reply is a refusal, so a saga notes this for each call.
+    pub(super) fn note_changed(&mut self, id: u32) {
+        if self.is_saga() && self.open(id).is_some() {
             self.append_uncounted(&Entry::Repeatable(id, false), 0);
         }
     }

@@ -40,6 +40,7 @@ use crate::{
         },
         workflow_data::{
             journal::{Attempts, Details, Entry, Outcome},
+            outline::replayable,
             stored::Stored,
             terms::Terms,
         },
@@ -107,10 +108,24 @@ pub(super) struct Origin {
     pub(super) run: u64,
     /// The bytes that were fed.
     journal: Mutex<Vec<u8>>,
+    /// Whether they are those of an ended workflow, which lack some details.
+    is_outline: bool,
     late_work: LateWork,
 }
 
 impl Origin {
+    fn new(code: &Code, deployed: u32, actor: &ActorId, run: u64) -> Self {
+        Self {
+            code: AssertUnwindSafe(code.clone()),
+            deployed,
+            actor: actor.clone(),
+            run,
+            journal: Mutex::default(),
+            is_outline: false,
+            late_work: LateWork::default(),
+        }
+    }
+
     fn journal(&self) -> MutexGuard<'_, Vec<u8>> {
         self.journal.lock()
     }
@@ -159,15 +174,7 @@ pub(super) struct Replay {
 
 impl Replay {
     pub(super) fn new(code: &Code, deployed: u32, actor: &ActorId, run: u64) -> Self {
-        let origin = Origin {
-            code: AssertUnwindSafe(code.clone()),
-            deployed,
-            actor: actor.clone(),
-            run,
-            journal: Mutex::default(),
-            late_work: LateWork::default(),
-        };
-        Self::at_start(Arc::new(origin), None)
+        Self::at_start(Arc::new(Origin::new(code, deployed, actor, run)), None)
     }
 
     fn at_start(origin: Arc<Origin>, trial_until: Option<Moment>) -> Self {
@@ -213,6 +220,22 @@ impl Replay {
         let mut replay = Self::new(code, deployed, actor, stored.progress.run);
         replay.feed(&stored.journal)?;
         Ok(replay)
+    }
+
+    /// Replays what an ended workflow has kept of its journal.
+    pub(super) fn check_ended(
+        code: &Code,
+        deployed: u32,
+        actor: &ActorId,
+        stored: &Stored,
+    ) -> Result<(), String> {
+        let Some(journal) = replayable(&stored.journal, stored.safeguards.seed.is_some()) else {
+            return Ok(());
+        };
+
+        let origin =
+            Origin { is_outline: true, ..Origin::new(code, deployed, actor, stored.progress.run) };
+        Self::at_start(Arc::new(origin), None).feed(&journal)
     }
 
     /// Returns `None` before the journal's start.

@@ -106,7 +106,10 @@ impl Replay {
             Entry::Terms(terms) => self.terms = Some(terms),
             Entry::Saga => compare::saga_mark(&mut operations)?,
             Entry::Issued(label) => {
-                let details = self.seed.map(|_| mem::take(&mut self.details));
+                let mut details = self.seed.map(|_| mem::take(&mut self.details));
+                if self.origin.is_outline {
+                    details = details.and_then(|kept| compare::completed(kept, &operations));
+                }
                 let issued = Issued {
                     label,
                     details,

@@ -98,7 +98,9 @@ where
 
 /// Describes a call of an actor's method, which reaches the actor exactly once.
 ///
-/// The outcome of a call is never unknown. If the handler fails, as by a panic, it is not done.
+/// The outcome of a call is never unknown. If the handler fails, as by a panic, it is not done, and a saga that
+/// then fails is a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss). So is a saga whose call has
+/// changed something and then refused, which only a `#[message]` can do with `Err`.
 pub fn invoke<M: ActorMethod>(key: impl AsRef<str>, method: M) -> Call<M::Reply> {
     call_as::<M::Actor, _>(key.as_ref(), &method.into())
 }
@@ -126,8 +128,9 @@ fn message_type<M: Serialize + DeserializeOwned>() -> MessageType {
 ///
 /// # Outcomes
 /// A child saga that completes is done. One that fails is not done, because it has undone its own
-/// work. The outcome is unknown if the child is a plain workflow that fails, if an operator deletes
-/// it, or if its result has expired.
+/// work. The outcome is unknown if the child is a plain workflow that fails or is deleted. If it is a saga that is
+/// deleted, or any workflow that has expired without [keeping its result](Workflow::KEY_RETENTION), the parent asks an
+/// operator even about an independent child.
 ///
 /// # Cancellation
 /// The child is cancelled at its [deadline](Child::deadline), when the saga aborts, and when the
@@ -141,7 +144,7 @@ fn message_type<M: Serialize + DeserializeOwned>() -> MessageType {
 /// create the child before the parent does.
 ///
 /// If the saga starts its own child again after that has failed or was undone, the child runs anew,
-/// with new step keys. A child that has left an unread signal repeats its failure instead, until an
+/// with new step keys. A child that has left an unread signal or a change behind repeats its failure instead, until an
 /// operator has [resolved](crate::actors::ActorSystem::resolve_workflow) that.
 pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
     let to = ActorId::of::<Run<C>>(key.as_ref());

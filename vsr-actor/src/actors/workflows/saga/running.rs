@@ -146,6 +146,12 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
         let must_ask =
             |kind| !self.may_fail() || self.workflow().lock().has_asked(self.pending.id, kind);
         match verdict {
+            // The code would take it for a failure even of an independent child, and might pay a second time.
+            Verdict::Unknown(error @ WorkflowError::Unknown { .. })
+                if Clause::AskIfChildIsGone.holds() =>
+            {
+                Some(self.unknown(error))
+            }
             Verdict::Unknown(error) if asks_if_unknown || must_ask(QuestionKind::Unknown) => {
                 Some(self.unknown(error))
             }
@@ -160,6 +166,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
         let recorded = self.recorded();
         let cause = match error {
             WorkflowError::GaveUp { reason, .. } if recorded.child.is_none() => reason.clone(),
+            WorkflowError::Unknown { reason } => reason.clone(),
             _ => error.to_string(),
         };
         Doubt {

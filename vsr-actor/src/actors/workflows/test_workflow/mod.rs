@@ -164,7 +164,8 @@ impl<W: Workflow> TestWorkflow<W> {
         }
     }
 
-    /// Answers the steps with this name. An error gives the step up.
+    /// Answers the steps with this name. An error gives the step up. For a mock that uses `?`, or that needs the step's
+    /// input, use [`on_step_with`](Self::on_step_with).
     pub fn on_step<T: Serialize + DeserializeOwned>(
         &mut self,
         name: &'static str,
