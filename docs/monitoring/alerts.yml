@@ -392,8 +392,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} have left a signal unread, or may have left work half done"
-          description: The command `workflows attention` lists them until they expire. Compare each with its receivers, and then run `workflows resolve`.
+          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} have met a bug, left a signal unread, or may have left work half done"
+          description: The command `workflows attention` lists them with their reasons. Compare each with its receivers, and then run `workflows resolve`.
 
       - alert: VsrSagasHeld
         expr: max by (job, cluster, group) ((vsr_sagas_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1

@@ -197,6 +197,7 @@ mod new_step {
 
     #[derive(Serialize, Deserialize)]
     struct Payout {
+        payee: String,
         cents: u64,
     }
 
@@ -209,7 +210,7 @@ mod new_step {
             if cx.signal(3 * DAY).await? != Some(true) {
                 return cx.abort("not approved");
             }
-            cx.irreversible(step("wire", self.cents, wire)).await
+            cx.irreversible(step("wire", (self.payee, self.cents), wire)).await
         }
     }
 
@@ -218,7 +219,7 @@ mod new_step {
         if cx.signal(3 * DAY).await? != Some(true) {
             return cx.abort("not approved");
         }
-        cx.irreversible(step("wire", payout.cents, wire)).await
+        cx.irreversible(step("wire", (payout.payee, payout.cents), wire)).await
     }
 
     /// The same change without its guard.
@@ -231,7 +232,7 @@ mod new_step {
         Ok(())
     }
 
-    async fn wire(_cents: u64, _attempt: Attempt) -> Result<(), EffectError> {
+    async fn wire(_input: (String, u64), _attempt: Attempt) -> Result<(), EffectError> {
         Ok(())
     }
 
@@ -243,7 +244,7 @@ mod new_step {
         let mut actor = TestActor::new("17");
         actor.set_version(version);
 
-        let payout = Payout { cents: 2000 };
+        let payout = Payout { payee: "DE89".into(), cents: 2000 };
         let mut test = TestWorkflow::start_in(actor, payout, move |input, cx| cx.saga(input, code));
         test.on_step("screen", |_| Ok(()));
         test.on_step("wire", |_| Ok(()));

@@ -28,23 +28,27 @@ impl Account {
 #[derive(Serialize, Deserialize)]
 struct Payout {
     account: String,
+    payee: String,
     cents: u64,
 }
 
 #[saga(name = "payout")]
 impl Payout {
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
-        let Self { account, cents } = self;
+        let Self { account, payee, cents } = self;
         let debit = invoke(&account, Debit { cents });
         cx.undoable(debit, move |()| invoke(account, Deposit { cents })).await?;
 
-        cx.irreversible(step("wire", cents, wire)).await
+        cx.irreversible(step("wire", (payee, cents), wire)).await
     }
 }
 
-async fn wire(cents: u64, attempt: Attempt) -> Result<Result<String, String>, EffectError> {
+/// A payee, and the cents for it.
+type Transfer = (String, u64);
+
+async fn wire(input: Transfer, attempt: Attempt) -> Result<Result<String, String>, EffectError> {
     let reference = attempt.actor.key(); // the key of the workflow
-    match post_transfer(cents, reference, &attempt.key).await? {
+    match post_transfer(input, reference, &attempt.key).await? {
         (200, transfer_id) => Ok(Ok(transfer_id)),
         (402, reason) => Ok(Err(reason)),
         (status, _) => Err(format!("status {status}").into()),
@@ -57,7 +61,7 @@ thread_local! {
 
 /// Stands for the bank's client, and returns the status and the body.
 async fn post_transfer(
-    _cents: u64,
+    _transfer: Transfer,
     reference: &str,
     idempotency_key: &str,
 ) -> Result<(u16, String), EffectError> {
@@ -67,7 +71,7 @@ async fn post_transfer(
 type Bank = Actors<(Account, Run<Payout>)>;
 
 /// Runs one payout in a new group, and returns its reference and its idempotency key.
-async fn pay_in_new_group(key: &str) -> Result<String, Box<dyn Error>> {
+async fn pay_in_new_group(key: &str, payee: &str) -> Result<String, Box<dyn Error>> {
     let cluster = Cluster::in_process(3, Bank::default).await?;
     tokio::spawn(Bank::workflows(()).run_in(&cluster));
     let bank = ActorSystem::new(cluster.client());
@@ -77,7 +81,7 @@ async fn pay_in_new_group(key: &str) -> Result<String, Box<dyn Error>> {
     }
 
     let payout = bank.workflow::<Payout>(key);
-    payout.start(Payout { account: "ada".into(), cents: 2000 }).await?;
+    payout.start(Payout { account: "ada".into(), payee: payee.into(), cents: 2000 }).await?;
     let transfer = payout.result().await??;
     assert_eq!(ada.state().await?.0.cents, 3000);
 
@@ -87,16 +91,19 @@ async fn pay_in_new_group(key: &str) -> Result<String, Box<dyn Error>> {
 
 #[tokio::test(start_paused = true)]
 async fn a_group_that_has_lost_a_payout_repeats_its_key() -> Result<(), Box<dyn Error>> {
-    let first = pay_in_new_group("17").await?;
+    let first = pay_in_new_group("17", "DE89").await?;
     assert!(first.starts_with("17 "));
-    assert_eq!(pay_in_new_group("17").await?, first);
+    assert_eq!(pay_in_new_group("17", "DE89").await?, first);
+
+    // A counter repeats its numbers after a restore, so another payment may get this workflow key.
+    assert_ne!(pay_in_new_group("17", "FR14").await?, first);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_payout_needs_no_operator_after_an_outage_of_an_hour() -> Result<(), Box<dyn Error>> {
     BANK_STATUS.set(503);
-    let mut payout = std::pin::pin!(pay_in_new_group("17"));
+    let mut payout = std::pin::pin!(pay_in_new_group("17", "DE89"));
     assert!(tokio::time::timeout(HOUR, &mut payout).await.is_err());
 
     BANK_STATUS.set(200);
@@ -106,11 +113,11 @@ async fn a_payout_needs_no_operator_after_an_outage_of_an_hour() -> Result<(), B
 
 #[test]
 fn the_account_pays_for_exactly_what_is_wired() {
-    let payout = Payout { account: "ada".into(), cents: 500 };
+    let payout = Payout { account: "ada".into(), payee: "DE89".into(), cents: 500 };
     TestWorkflow::check_saga("17", payout, Payout::run, |test| {
         let (bank, wires) = std::sync::mpsc::channel();
         test.with_actor("ada", Account { cents: 5000 });
-        test.on_step_with("wire", move |cents: u64, attempt| {
+        test.on_step_with("wire", move |(_payee, cents): Transfer, attempt| {
             bank.send(cents)?;
             Ok(Ok::<_, String>(attempt.key))
         });
@@ -140,11 +147,11 @@ async fn quote(_product: String, _attempt: Attempt) -> Result<Result<u64, String
 }
 
 async fn charge(
-    _card: String,
+    card: String,
     cents: u64,
     attempt: Attempt,
 ) -> Result<Result<String, String>, EffectError> {
-    wire(cents, attempt).await
+    wire((card, cents), attempt).await
 }
 
 #[test]

@@ -41,16 +41,23 @@ impl fmt::Display for Declined {
 /// A provider's answer: the id of what it has done, or its refusal.
 type Receipt = Result<String, Declined>;
 
+/// A card, and the cents that it pays.
+type Charge = (String, u64);
+
 /// The amount for which the provider never answers.
 const UNANSWERED: u64 = 503;
 
 /// Stands for an HTTP client, and returns the status and the body.
-async fn post(_path: &str, cents: u64, key: &str) -> Result<(u16, String), EffectError> {
+async fn post(
+    _path: &str,
+    (_card, cents): Charge,
+    key: &str,
+) -> Result<(u16, String), EffectError> {
     Ok((if cents == UNANSWERED { 503 } else { 200 }, key.into()))
 }
 
-async fn charge(cents: u64, attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
-    match post("/charges", cents, &attempt.key).await? {
+async fn charge(input: Charge, attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+    match post("/charges", input, &attempt.key).await? {
         (200, charge_id) => Ok(Ok(charge_id)),                 // done
         (402, _) => Ok(Err(Declined)),                         // not done
         (status, _) => Err(format!("status {status}").into()), // no answer: retry
@@ -70,17 +77,18 @@ use self::{
 #[derive(Serialize, Deserialize)]
 struct Order {
     product: String,
+    card: String,
     cents: u64,
 }
 
 #[saga(name = "order")]
 impl Order {
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
-        let Self { product, cents } = self;
+        let Self { product, card, cents } = self;
         let reservation = invoke(&product, Reserve);
         cx.undoable(reservation, move |()| invoke(product, Release)).await?;
 
-        let payment = step("charge", cents, charge);
+        let payment = step("charge", (card, cents), charge);
         cx.undoable(payment, |charge_id| step("refund", charge_id, refund)).await?;
 
         cx.irreversible(step("ship", (), ship)).await
@@ -111,19 +119,20 @@ impl Trip {
 
 #[derive(Serialize, Deserialize)]
 struct Payment {
+    card: String,
     cents: u64,
 }
 
 #[saga(name = "payment")]
 impl Payment {
     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
-        let first = step("charge a", self.cents, charge)
+        let first = step("charge a", (self.card.clone(), self.cents), charge)
             .deadline(MINUTE)
             .void(|charge_key| step("void a", charge_key, void));
         let paid = cx.undoable(first, |id| step("refund a", id, refund)).catch().await?;
 
         if paid.is_err() {
-            let second = step("charge b", self.cents, charge);
+            let second = step("charge b", (self.card, self.cents), charge);
             cx.undoable(second, |id| step("refund b", id, refund)).await?;
         }
         Ok(())
@@ -133,21 +142,22 @@ impl Payment {
 #[derive(Serialize, Deserialize)]
 struct Gift {
     product: String,
+    card: String,
     cents: u64,
 }
 
 #[saga(name = "gift")]
 impl Gift {
     async fn run(self, cx: Saga<Self>) -> Result<bool, Aborted> {
-        let Self { product, cents } = self;
-        let order = child(format!("gift/{}", cx.key()), Order { product, cents });
+        let Self { product, card, cents } = self;
+        let order = child(format!("gift/{}", cx.key()), Order { product, card, cents });
         let shipped = cx.independent(order).catch().await?;
         Ok(shipped.is_ok())
     }
 }
 
 fn lamp() -> Order {
-    Order { product: "lamp".into(), cents: 500 }
+    Order { product: "lamp".into(), card: "visa".into(), cents: 500 }
 }
 
 fn answer<W: Workflow>(test: &mut TestWorkflow<W>, name: &'static str, is_done: bool) {
@@ -300,7 +310,8 @@ fn an_uncaught_failure_after_the_commit_asks() {
 
 #[test]
 fn a_void_runs_although_the_saga_completes() {
-    let mut test = TestWorkflow::start_saga("17", Payment { cents: 500 }, Payment::run);
+    let mut test =
+        TestWorkflow::start_saga("17", Payment { card: "visa".into(), cents: 500 }, Payment::run);
     never_answer(&mut test, "charge a");
     answer(&mut test, "charge b", true);
     assert_eq!(test.result(), None);
@@ -311,7 +322,7 @@ fn a_void_runs_although_the_saga_completes() {
 
 #[test]
 fn a_parent_continues_without_a_child_that_has_failed() {
-    let gift = Gift { product: "lamp".into(), cents: 500 };
+    let gift = Gift { product: "lamp".into(), card: "visa".into(), cents: 500 };
     let mut test = TestWorkflow::start_saga("17", gift, Gift::run);
     test.on_child::<Order>(|_key, _order| Err(Declined.into()));
     assert_eq!(test.result(), Some(Ok(false)));

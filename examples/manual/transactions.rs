@@ -20,14 +20,53 @@ impl Account {
 
     #[transaction]
     fn pay(&mut self, tx: &mut Transaction<Self>, to: String, cents: u64) -> Result<u64, String> {
-        if to == tx.key() {
-            return Err("an account cannot pay itself".into());
+        if to == tx.key() || !tx.exists::<Account>(&to) {
+            return Err("the payee must be another open account".into());
         }
 
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
         tx.invoke(to, Deposit { cents })?; // both accounts change, or neither does
         Ok(self.cents)
     }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Cart {
+    items: Vec<String>,
+}
+
+#[actor(name = "cart")]
+impl Cart {
+    #[transaction]
+    fn check_out(&mut self, tx: &mut Transaction<Self>, order_id: String) -> Result<(), String> {
+        let items = std::mem::take(&mut self.items);
+        tx.try_start(order_id, Order { items })?; // if the id is taken, the cart keeps its items
+        Ok(())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Order {
+    items: Vec<String>,
+}
+
+#[saga(name = "order")]
+impl Order {
+    async fn run(self, _cx: Saga<Self>) -> Result<usize, Aborted> {
+        Ok(self.items.len())
+    }
+}
+
+#[test]
+fn a_second_cart_cannot_use_the_id_of_an_order() -> Result<(), Box<dyn Error>> {
+    let mut ada = TestActor::<Cart>::new("ada");
+    ada.with_actor("bob", Cart { items: vec!["lamp".into()] });
+    ada.invoke(CheckOut { order_id: "17".into() })??;
+
+    let mut bob = ada.actor::<Cart>("bob");
+    assert!(bob.invoke(CheckOut { order_id: "17".into() })?.is_err());
+    assert_eq!(bob.state().items, ["lamp"]);
+    Ok(())
 }
 
 /// A payment that is due later.

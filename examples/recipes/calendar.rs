@@ -29,19 +29,27 @@ impl Schedule {
         self.schedule(cx, next_run);
     }
 
-    #[message]
-    fn start_report(&mut self, cx: &mut ActorContext<Self>, due: SystemTime) {
-        let key = format!("{}/{}", cx.key(), UtcDateTime::from(due).date());
-        cx.start(key, Report);
+    #[transaction]
+    fn start_report(&mut self, tx: &mut Transaction<Self>, due: SystemTime) -> Result<(), String> {
+        // Only this run has this key, so a taken one means that it was started by hand.
+        _ = tx.try_start(key_of_run(tx.key(), due), Report);
 
-        // This catches up after an outage. To skip the missed months, pass `cx.now()`.
-        self.schedule(cx, run_after(due));
+        // This catches up after an outage. To skip the missed months, pass `tx.now()`.
+        self.schedule(tx, run_after(due));
+        Ok(())
     }
 
     fn schedule(&mut self, cx: &mut ActorContext<Self>, due: SystemTime) {
         self.next_run = Some(due);
         cx.set_timer_at("run", due, StartReport { due }.into());
     }
+}
+
+/// A date would not do. In local time, two daily runs have the same date in UTC when the clocks go forward.
+fn key_of_run(schedule: &str, due: SystemTime) -> String {
+    let due = UtcDateTime::from(due);
+    let (hour, minute, second) = due.as_hms();
+    format!("{schedule}/{}T{hour:02}:{minute:02}:{second:02}Z", due.date())
 }
 
 fn run_after(time: SystemTime) -> SystemTime {
@@ -80,9 +88,17 @@ mod tests {
         schedule.invoke(Enable).unwrap();
         schedule.advance(std::time::Duration::from_secs(1)).unwrap();
 
-        let keys =
-            Vec::from_iter(schedule.take_sent::<Run<Report>>().into_iter().map(|(key, _)| key));
-        assert_eq!(keys, ["sales/2031-12-01", "sales/2032-01-01", "sales/2032-02-01"]);
+        let was_started = ["2031-12", "2032-01", "2032-02", "2032-03"].map(|month| {
+            schedule.actor::<Run<Report>>(format!("sales/{month}-01T06:00:00Z")).exists()
+        });
+        assert_eq!(was_started, [true, true, true, false]);
         assert_eq!(schedule.timers(), [("run".into(), first_of(2032, Month::March, 6))]);
+    }
+
+    #[test]
+    fn two_runs_on_one_date_have_different_keys() {
+        let [early, late] =
+            [0, 23].map(|hour| key_of_run("daily", first_of(2032, Month::March, hour)));
+        assert_ne!(early, late);
     }
 }

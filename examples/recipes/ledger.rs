@@ -4,7 +4,8 @@ use vsr_server::prelude::*;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Refused {
-    AlreadyPosted,
+    /// Another entry has this id.
+    IdTaken,
     Unbalanced,
     NoSuchAccount,
     NotCovered,
@@ -12,7 +13,7 @@ enum Refused {
 }
 
 /// What an entry adds to one account. A negative amount takes money from it.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct Leg {
     account: String,
     cents: i64,
@@ -29,7 +30,7 @@ impl Entry {
     #[transaction]
     fn post(&mut self, tx: &mut Transaction<Self>, legs: Vec<Leg>) -> Result<(), Refused> {
         if !self.legs.is_empty() {
-            return Err(Refused::AlreadyPosted);
+            return if self.legs == legs { Ok(()) } else { Err(Refused::IdTaken) };
         }
 
         let sum: i128 = legs.iter().map(|leg| i128::from(leg.cents)).sum();
@@ -147,7 +148,8 @@ mod tests {
         let mut entry = entry_with_accounts();
         let legs = [("ada", -30), ("ada", -1), ("bob", 31)];
         assert_eq!(entry.invoke(post(&legs)), Ok(Ok(())));
-        assert_eq!(entry.invoke(post(&legs)), Ok(Err(Refused::AlreadyPosted)));
+        assert_eq!(entry.invoke(post(&legs)), Ok(Ok(())));
+        assert_eq!(entry.invoke(post(&[("ada", -2), ("bob", 2)])), Ok(Err(Refused::IdTaken)));
 
         let balance_after = |line| entry.actor::<Line>(line).state().balance;
         assert_eq!(["ada/1", "ada/2", "bob/1"].map(balance_after), [70, 69, 31]);

@@ -46,8 +46,9 @@ async fn cancel_or_refund(provider: &Provider, intent: String, attempt: Attempt)
     Ok(Err(format!("{intent} can be neither cancelled nor refunded")))
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct CardPayment {
+    customer: String,
     cents: u64,
 }
 
@@ -56,7 +57,7 @@ impl CardPayment {
     async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
         // An intent moves no money, and its id lets the provider take back even a request without an answer.
         // A late one would keep the customer from the second provider.
-        let intent = cx.independent(step("create", self.cents, post).deadline(MINUTE)).await?;
+        let intent = cx.independent(step("create", self, post).deadline(MINUTE)).await?;
 
         let [undo, void] = [(); 2].map(|()| take_back(provider, &intent));
         let confirm = advance(provider, "confirm", &intent).deadline(MINUTE).void(|_| void);
@@ -69,15 +70,16 @@ impl CardPayment {
     }
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Preorder {
+    customer: String,
     cents: u64,
 }
 
 #[saga(name = "preorder")]
 impl Preorder {
     async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
-        let intent = cx.independent(step("create", self.cents, post)).await?;
+        let intent = cx.independent(step("create", self, post)).await?;
 
         let [release, refund] = [(); 2].map(|()| take_back(provider, &intent));
         cx.undoable(advance(provider, "authorize", &intent), |()| release).await?;
@@ -89,21 +91,22 @@ impl Preorder {
 
 #[derive(Serialize, Deserialize)]
 struct Checkout {
+    customer: String,
     cents: u64,
 }
 
 #[saga(name = "checkout")]
 impl Checkout {
     async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
-        let Self { cents } = self;
+        let Self { customer, cents } = self;
         cx.after_abort(|error| {
             step("mail", (), move |(), attempt| post(error, attempt)).deadline(MINUTE)
         });
 
-        let card = child(cx.key(), CardPayment { cents });
+        let card = child(cx.key(), CardPayment { customer: customer.clone(), cents });
         let paid = cx.undoable(card, |intent| take_back(provider, &intent)).catch().await?;
         if paid.is_err() {
-            let charge = step("charge", cents, post);
+            let charge = step("charge", (customer, cents), post);
             cx.undoable(charge, |id| step("refund", id, post)).await?;
         }
 
@@ -112,14 +115,14 @@ impl Checkout {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Batch(Vec<u64>);
+struct Batch(Vec<Checkout>);
 
 #[saga(name = "batch", state = usize)]
 impl Batch {
     /// Returns how many have completed. One that fails has undone itself.
     async fn run(self, cx: Saga<Self>) -> Result<usize, Aborted> {
-        let checkouts = stream::iter(self.0).enumerate().map(|(index, cents)| {
-            cx.independent(child(format!("{}/{index}", cx.key()), Checkout { cents })).catch()
+        let checkouts = stream::iter(self.0).enumerate().map(|(index, checkout)| {
+            cx.independent(child(format!("{}/{index}", cx.key()), checkout)).catch()
         });
         // Unlike `try_collect`, this also gets the checkouts that complete after a cancellation.
         let results: Vec<_> = checkouts.buffer_unordered(64).collect().await;
@@ -175,19 +178,31 @@ mod tests {
         }
     }
 
+    fn batch(amounts: impl Iterator<Item = u64>) -> Batch {
+        Batch(amounts.map(|cents| Checkout { customer: "ada".into(), cents }).collect())
+    }
+
     #[test]
     fn a_card_is_charged_only_if_its_payment_completes() {
         for has_webhook in [true, false] {
             let code = |payment, cx| CardPayment::run(payment, cx, &UNUSED);
-            TestWorkflow::check_saga("17", CardPayment { cents: 5 }, code, |test| {
-                let provider = connect(test);
-                if has_webhook {
-                    _ = test.signal(true);
-                }
+            TestWorkflow::check_saga(
+                "17",
+                CardPayment { customer: "ada".into(), cents: 5 },
+                code,
+                |test| {
+                    let provider = connect(test);
+                    if has_webhook {
+                        _ = test.signal(true);
+                    }
 
-                test.advance(30 * MINUTE);
-                assert_eq!(provider.status(INTENT) == Status::Paid, test.result().unwrap().is_ok());
-            });
+                    test.advance(30 * MINUTE);
+                    assert_eq!(
+                        provider.status(INTENT) == Status::Paid,
+                        test.result().unwrap().is_ok()
+                    );
+                },
+            );
         }
     }
 
@@ -214,7 +229,8 @@ mod tests {
     #[test]
     fn a_refunded_capture_leaves_no_question_about_its_authorization() {
         let code = |preorder, cx| Preorder::run(preorder, cx, &UNUSED);
-        let mut test = TestWorkflow::start_saga("17", Preorder { cents: 5 }, code);
+        let mut test =
+            TestWorkflow::start_saga("17", Preorder { customer: "ada".into(), cents: 5 }, code);
         let provider = connect(&mut test);
         for step in ["pack", "unpack"] {
             test.on_step(step, |attempt| Ok(Ok::<_, String>(attempt.key)));
@@ -228,27 +244,35 @@ mod tests {
     #[test]
     fn one_provider_is_paid_for_each_parcel() {
         let code = |checkout, cx| Checkout::run(checkout, cx, &UNUSED);
-        TestWorkflow::check_saga("17", Checkout { cents: 5 }, code, |test| {
-            let [paid, parcels] = <[Rc<Cell<i32>>; 2]>::default();
-            let card = paid.clone();
-            test.on_child::<CardPayment>(move |key, _| {
-                card.update(|count| count + 1);
-                Ok(key.into())
-            });
-            test.on_step("charge", counting(&paid, |count| count + 1));
-            let refund = counting(&paid, |count| count - 1);
-            test.on_step("take back", move |attempt| Ok(refund(attempt)?.map(drop)));
-            test.on_step("refund", counting(&paid, |count| count - 1));
-            test.on_step("ship", counting(&parcels, |count| count + 1));
-            test.on_step("mail", counting(&parcels, |count| count));
+        TestWorkflow::check_saga(
+            "17",
+            Checkout { customer: "ada".into(), cents: 5 },
+            code,
+            |test| {
+                let [paid, parcels] = <[Rc<Cell<i32>>; 2]>::default();
+                let card = paid.clone();
+                test.on_child::<CardPayment>(move |key, _| {
+                    card.update(|count| count + 1);
+                    Ok(key.into())
+                });
+                test.on_step("charge", counting(&paid, |count| count + 1));
+                let refund = counting(&paid, |count| count - 1);
+                test.on_step("take back", move |attempt| Ok(refund(attempt)?.map(drop)));
+                test.on_step("refund", counting(&paid, |count| count - 1));
+                test.on_step("ship", counting(&parcels, |count| count + 1));
+                test.on_step("mail", counting(&parcels, |count| count));
 
-            assert_eq!([paid.get(), parcels.get()], [i32::from(test.result().unwrap().is_ok()); 2]);
-        });
+                assert_eq!(
+                    [paid.get(), parcels.get()],
+                    [i32::from(test.result().unwrap().is_ok()); 2]
+                );
+            },
+        );
     }
 
     #[test]
     fn a_batch_counts_what_was_paid_even_if_it_is_cancelled() {
-        TestWorkflow::check_saga("may", Batch(vec![1, 2, 3]), Batch::run, |test| {
+        TestWorkflow::check_saga("may", batch(1..=3), Batch::run, |test| {
             let paid = Rc::new(Cell::new(0));
             let books = paid.clone();
             test.on_child::<Checkout>(move |key, _| {
@@ -261,8 +285,8 @@ mod tests {
 
     #[test]
     fn a_batch_completes_although_some_fail() {
-        let mut test = TestWorkflow::start_saga("may", Batch((0..100).collect()), Batch::run);
-        test.on_child::<Checkout>(|key, Checkout { cents }| {
+        let mut test = TestWorkflow::start_saga("may", batch(0..100), Batch::run);
+        test.on_child::<Checkout>(|key, Checkout { cents, .. }| {
             if cents % 10 == 0 { Err("declined".into()) } else { Ok(key.into()) }
         });
         assert_eq!(test.result(), Some(Ok(90)));

@@ -14,27 +14,27 @@ struct Subscription {
 
 #[actor(name = "subscription")]
 impl Subscription {
-    #[message]
-    fn subscribe(&mut self, cx: &mut ActorContext<Self>) {
+    #[transaction]
+    fn subscribe(&mut self, tx: &mut Transaction<Self>) -> Result<(), String> {
         if self.is_active {
-            return;
+            return Ok(());
         }
 
         self.is_active = true;
-        self.renew(cx);
-        cx.set_interval("renew", PERIOD, Renew.into());
+        tx.set_interval("renew", PERIOD, Renew.into());
+        self.renew(tx)
     }
 
-    #[message]
-    fn renew(&mut self, cx: &mut ActorContext<Self>) {
+    #[transaction]
+    fn renew(&mut self, tx: &mut Transaction<Self>) -> Result<(), String> {
         if !self.is_active {
-            return;
+            return Ok(());
         }
 
         self.renewals += 1;
-        let key = format!("{}/{}", cx.key(), self.renewals);
-        let renewal = Renewal { customer: cx.key().into() };
-        cx.start(key, renewal);
+        let key = format!("{}/{}", tx.key(), self.renewals);
+        tx.try_start(key, Renewal { customer: tx.key().into() })?;
+        Ok(())
     }
 
     #[message]
@@ -65,15 +65,19 @@ mod tests {
     #[test]
     fn a_subscription_renews_until_it_is_cancelled_and_reuses_no_key() {
         let mut ada = TestActor::<Subscription>::new("ada");
-        ada.invoke(Subscribe).unwrap();
-        ada.invoke(Subscribe).unwrap();
-        ada.advance(1199 * PERIOD).unwrap();
-        assert_eq!(ada.take_sent::<Run<Renewal>>().len(), 1200);
+        let is_renewed = |ada: &mut TestActor<Subscription>, number: u32| {
+            ada.actor::<Run<Renewal>>(format!("ada/{number}")).exists()
+        };
+
+        ada.invoke(Subscribe).unwrap().unwrap();
+        ada.invoke(Subscribe).unwrap().unwrap();
+        ada.advance(119 * PERIOD).unwrap();
+        assert!(is_renewed(&mut ada, 120) && !is_renewed(&mut ada, 121));
 
         ada.invoke(Cancel).unwrap();
         assert!(ada.timers().is_empty());
 
-        ada.invoke(Subscribe).unwrap();
-        assert_eq!(ada.take_sent::<Run<Renewal>>()[0].0, "ada/1201");
+        ada.invoke(Subscribe).unwrap().unwrap();
+        assert!(is_renewed(&mut ada, 121));
     }
 }

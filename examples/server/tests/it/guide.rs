@@ -57,7 +57,7 @@ fn the_first_programs_print_what_their_chapters_show() {
 #[test]
 fn the_bank_takes_a_deposit_and_a_payout_over_http() {
     let mut shell = Shell::new(BANK_5, BANK_5);
-    assert_eq!(balances(shell.follow(&page("guide/5-http.md"))), [5000, 5000, 3000]);
+    assert_eq!(balances(shell.follow(&page("guide/5-http.md"))), [5000, 5000, 2975]);
 }
 
 #[test]
@@ -72,10 +72,13 @@ fn a_planned_transfer_is_paid_and_mailed() {
 }
 
 #[test]
-fn three_servers_survive_a_kill_and_get_a_new_method_while_they_serve() {
+fn three_servers_survive_a_kill_and_get_a_new_fee_and_method_while_they_serve() {
     let mut shell = Shell::new(BANK, BANK_8);
     assert_eq!(balances(shell.follow(&page("guide/7-three-servers.md"))), [500, 500, 500]);
-    assert_eq!(shell.follow(&page("guide/8-a-deploy.md")), ["\"the account is frozen\""]);
+
+    let shown = shell.follow(&page("guide/8-a-deploy.md"));
+    assert_eq!(shown.last().unwrap(), "\"Frozen\"");
+    assert_eq!(balances(shown), [5000, 5000], "the payout has paid the old fee back");
     assert!(!shell.has_jobs(), "the guide leaves no process behind");
 }
 

@@ -1,7 +1,7 @@
 //! A transaction over two accounts of the guide's bank, through the command line and a remote client.
 
 use crate::{
-    account::{Account, Deposit, Pay},
+    account::{Account, Deposit, Open, Pay, Refused},
     guide::BANK,
     process::{Process, Site},
 };
@@ -16,9 +16,10 @@ async fn connect(server: &Process) -> ActorSystem {
     ActorSystem::remote(client.await.unwrap())
 }
 
-/// Gives Ada 500 cents, and Eve so many that she refuses any more.
+/// Gives Ada 500 cents, Bob none, and Eve so many that she refuses any more.
 async fn open_accounts(bank: &ActorSystem) {
-    for (key, cents) in [("ada", 500), ("eve", u64::MAX)] {
+    for (key, cents) in [("ada", 500), ("bob", 0), ("eve", u64::MAX)] {
+        bank.actor::<Account>(key).invoke(Open).await.unwrap();
         assert_eq!(bank.actor::<Account>(key).invoke(Deposit { cents }).await, Ok(Ok(cents)));
     }
 }
@@ -43,8 +44,9 @@ async fn a_command_changes_both_accounts_once_or_neither() {
 
     for _ in 0..2 {
         assert_eq!(pay("bob"), json!({ "Ok": 400 }));
-        assert_eq!(pay("eve"), json!({ "Err": "too much money" }));
-        assert_eq!(pay("ada"), json!({ "Err": "an account cannot pay itself" }));
+        assert_eq!(pay("eve"), json!({ "Err": "TooMuch" }));
+        assert_eq!(pay("ada"), json!({ "Err": "OwnAccount" }));
+        assert_eq!(pay("bbo"), json!({ "Err": "NoAccount" }));
 
         assert_eq!(balance(&bank, "ada").await, 400);
         assert_eq!(balance(&bank, "bob").await, 100);
@@ -64,7 +66,7 @@ async fn a_remote_client_gets_the_first_reply_to_a_payment_even_after_a_crash() 
         payer.invoke(Pay { to: to.into(), cents: 100 }).await.unwrap()
     };
     assert_eq!(pay(&bank, "ada", "bob").await, Ok(400));
-    assert_eq!(pay(&bank, "ada", "eve").await, Err("too much money".into()));
+    assert_eq!(pay(&bank, "ada", "eve").await, Err(Refused::TooMuch));
 
     // Eve now has room, so only the stored reply can refuse the repeat.
     assert_eq!(pay(&bank, "eve", "bob").await, Ok(u64::MAX - 100));
@@ -74,7 +76,7 @@ async fn a_remote_client_gets_the_first_reply_to_a_payment_even_after_a_crash() 
     let bank = connect(&server).await;
 
     assert_eq!(pay(&bank, "ada", "bob").await, Ok(400));
-    assert_eq!(pay(&bank, "ada", "eve").await, Err("too much money".into()));
+    assert_eq!(pay(&bank, "ada", "eve").await, Err(Refused::TooMuch));
     assert_eq!(balance(&bank, "ada").await, 400);
     assert_eq!(balance(&bank, "bob").await, 200);
     assert_eq!(balance(&bank, "eve").await, u64::MAX - 100);

@@ -27,7 +27,9 @@ impl Shell {
             ports.insert(8080 + id, Ports::free().peers);
         }
 
-        Self { site, next, ports, variables: Vec::new(), jobs: BTreeMap::new(), dev: None }
+        // The bank calls its provider on this machine, whatever proxy that has.
+        let variables = vec!["NO_PROXY=127.0.0.1".into()];
+        Self { site, next, ports, variables, jobs: BTreeMap::new(), dev: None }
     }
 
     /// Runs the transcripts of a page, and returns the output that they show.
@@ -72,7 +74,7 @@ impl Shell {
             "cargo" => self.cargo(arguments, expected),
             // `kill` has waited already.
             "wait" => {}
-            "export" => self.variables.extend(words.map(str::to_owned)),
+            "export" => self.variables.extend(words.map(|word| word.replace('\'', ""))),
             "unset" => {
                 for name in words {
                     self.variables.retain(|variable| !variable.starts_with(&format!("{name}=")));
