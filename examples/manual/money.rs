@@ -25,6 +25,9 @@ impl Account {
     }
 }
 
+/// A payee, and the cents for it.
+type Transfer = (String, u64);
+
 #[derive(Serialize, Deserialize)]
 struct Payout {
     account: String,
@@ -42,9 +45,6 @@ impl Payout {
         cx.irreversible(step("wire", (payee, cents), wire)).await
     }
 }
-
-/// A payee, and the cents for it.
-type Transfer = (String, u64);
 
 async fn wire(input: Transfer, attempt: Attempt) -> Result<Result<String, String>, EffectError> {
     let reference = attempt.actor.key(); // the key of the workflow

@@ -202,3 +202,39 @@ async fn a_cancelled_batch_learns_what_its_children_have_paid() {
     assert_eq!(group.result().await, Err(WorkflowError::Cancelled));
     assert_eq!((group.job("1").state().await, sum("wire")), (Ok(Some(200)), 200));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_retry_of_a_child_with_a_possible_loss_says_to_resolve_it() {
+    let code = saga(async |mut cx| {
+        if cx.key() == "payment" {
+            cx.sleep(MINUTE).await?;
+            return cx.abort("expired");
+        }
+        _ = cx.irreversible(child("payment", Job)).catch().await?;
+        cx.irreversible(child("payment", Job)).await
+    });
+    let group = JobGroup::running(code, 5).await;
+    group.job("payment").signal(true).await.unwrap();
+
+    let error = group.result().await.unwrap_err().to_string();
+    assert!(error.contains("is a possible loss: settle that, run `workflows resolve`"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_does_not_erase_a_child_that_a_panic_has_ended() {
+    let code = saga(async |mut cx| {
+        if cx.key() == "top-up" {
+            cx.sleep(SECOND).await?;
+            return cx.irreversible(book(0)).await;
+        }
+        _ = cx.independent(child("top-up", Job)).catch().await?;
+        cx.sleep(MINUTE).await?;
+        cx.independent(child("top-up", Job)).await
+    });
+    let group = JobGroup::running(code, 5).await;
+    let first_run = group.timeline("top-up").await.info;
+    assert!(first_run.possible_loss.is_some());
+
+    group.result().await.unwrap_err();
+    assert_eq!(group.timeline("top-up").await.info, first_run);
+}

@@ -85,3 +85,12 @@ fn a_child_can_complete_despite_a_cancellation_that_precedes_its_mock() {
     };
     TestWorkflow::check_saga("1", Job, code, |test| _ = test.on_child::<Job>(|_, _| Ok(100)));
 }
+
+#[test]
+fn the_refusal_of_a_mock_is_no_possible_loss() {
+    let mut test = TestWorkflow::start_saga("1", Job, |_, cx| payout(cx));
+    test.on_call::<Account>(|_key, _cents| None);
+
+    let info = test.timeline().info;
+    assert_eq!((info.status, info.possible_loss), (Failed, None));
+}

@@ -307,7 +307,7 @@ fn unanswered(changed: bool, error: ActorError) -> Answer {
 async fn result_gone<W: Workflow>(call: &Call) -> Problem {
     match info::<W>(call).await {
         Ok((info, _)) if info.status == Status::Completed => {
-            gone("the saga has completed, but its output was too large to keep")
+            gone("the saga has completed, but its output was not kept")
         }
         _ => gone(
             "the workflow was started, but its result is no longer stored, so its outcome is unknown",

@@ -83,6 +83,27 @@ fn a_retry_ends_the_backoff_and_reports_the_status_after_the_turn() {
 }
 
 #[test]
+fn all_possible_losses_are_resolved_at_once_but_no_failed_undo() {
+    let outage = Outage::start();
+    let shop = &outage.shop;
+    shop.ok("effects hold");
+    for _ in 0..2 {
+        shop.ok("workflows signal order waiting false");
+    }
+    shop.ok("effects resume");
+    shop.await_output("workflows attention", "1 possible loss");
+
+    let reason = "it has ended without reading a signal that it had accepted";
+    let output = shop.ok("workflows resolve order --all --note harmless");
+    assert_eq!(output, format!("waiting: {reason}\nresolved 1 possible loss\n"));
+
+    assert!(!shop.ok("workflows attention").contains("possible loss"));
+    shop.await_output("workflows show order waiting", "harmless");
+    assert_eq!(keys(shop, "--status undo-failed"), ["unrefunded"]);
+    assert_fails(shop, "workflows resolve order --note harmless", "<KEY>");
+}
+
+#[test]
 fn resolving_keeps_the_record_and_deleting_names_what_is_left() {
     let outage = Outage::start();
     let shop = &outage.shop;

@@ -20,6 +20,8 @@ async fn backup_of_ended_payouts() -> Directory {
         shop.payout(key).start(of_ada(cents)).await.unwrap();
     }
     shop.system.workflow("1").start(batch(&[("child", 500)])).await.unwrap();
+    shop.system.workflow("glance").signal_with_start(Errand::Glance, true).await.unwrap();
+    shop.system.workflow("may").start(Rent).await.unwrap();
     shop.payout("approved").signal(true).await.unwrap();
     shop.payout("rejected").signal(false).await.unwrap();
     shop.payout("cancelled").cancel().await.unwrap();
@@ -52,4 +54,15 @@ async fn a_changed_fee_is_found_although_no_wire_is_in_flight() {
         warning.contains("was `step wire`, but the code now gives it another input"),
         "{warning}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_input_of_a_child_is_found() {
+    let directory = backup_of_ended_payouts().await;
+    RENT_FEE.set(1);
+
+    let warnings = check(&directory).warnings;
+    let [(workflow, warning)] = &warnings[..] else { panic!("{warnings:?}") };
+    assert_eq!(workflow.type_name(), "rent");
+    assert!(warning.contains("`child wire rent`"), "{warning}");
 }

@@ -1,13 +1,14 @@
 //! The application. Its stored names and the operations of `Payout` must not change, because fixtures have them.
 
-use crate::bank::{Declined, HOUR, MINUTE, post};
+use crate::bank::{Declined, HOUR, MINUTE, SECOND, post};
 use std::{cell::Cell, time::Duration};
 use vsr_actor::actors::{
     prelude::*,
-    workflows::{Run, saga::*},
+    workflows::{Run, WorkflowContext, WorkflowError, saga::*},
 };
 
-pub(super) type Types = (Wallet, Run<Payout>, Run<Wire>, Run<Batch>, Run<TopUp>, Run<Ticket>);
+pub(super) type Types =
+    (Wallet, Run<Payout>, Run<Wire>, Run<Batch>, Run<TopUp>, Run<Ticket>, Run<Errand>, Run<Rent>);
 pub(super) type App = Actors<Types, 1>;
 
 /// Amounts for which a payout does something special.
@@ -21,6 +22,8 @@ thread_local! {
     /// These stand for deploys.
     pub(super) static DEPOSIT_PANICS: Cell<bool> = const { Cell::new(false) };
     pub(super) static WIRE_FEE: Cell<u64> = const { Cell::new(0) };
+    pub(super) static RENT_FEE: Cell<u64> = const { Cell::new(0) };
+    pub(super) static SEAT_IS_TEXT: Cell<bool> = const { Cell::new(false) };
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -74,6 +77,11 @@ impl Wallet {
     #[message]
     pub(super) fn queue_wire(&mut self, cx: &mut ActorContext<Self>, id: String, cents: u64) {
         cx.start(id, Wire { cents });
+    }
+
+    #[message]
+    pub(super) fn queue_errand(&mut self, cx: &mut ActorContext<Self>) {
+        cx.start("17", Errand::Wire);
     }
 }
 
@@ -150,6 +158,16 @@ impl Batch {
     }
 }
 
+#[derive(Serialize, Deserialize)]
+pub(super) struct Rent;
+
+#[vsr_actor::saga(name = "rent")]
+impl Rent {
+    async fn run(self, mut cx: Saga<Self>) -> Result<i64, Aborted> {
+        cx.irreversible(child("rent", Wire { cents: 500 + RENT_FEE.get() })).await
+    }
+}
+
 /// Credits the amount that a webhook reports.
 #[derive(Serialize, Deserialize)]
 pub(super) struct TopUp;
@@ -172,7 +190,50 @@ impl Ticket {
     const RETENTION: Duration = MINUTE;
     const KEY_RETENTION: Duration = HOUR;
 
-    async fn run(self, _cx: Saga<Self>) -> Result<u64, Aborted> {
-        Ok(7)
+    async fn run(self, _cx: Saga<Self>) -> Result<Seat, Aborted> {
+        Ok(Seat(7))
+    }
+}
+
+/// An output whose type a deploy changes.
+#[derive(Debug, PartialEq, Serialize)]
+pub(super) struct Seat(pub(super) u64);
+
+impl<'de> Deserialize<'de> for Seat {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if SEAT_IS_TEXT.get() {
+            return String::deserialize(deserializer).map(|text| Self(text.len() as u64));
+        }
+        u64::deserialize(deserializer).map(Self)
+    }
+}
+
+/// A plain workflow, whose key is free after a day.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Errand {
+    Payout(String, u64),
+    Ticket,
+    /// Looks for a signal, and drops the future that has received it.
+    Glance,
+    Wire,
+}
+
+#[vsr_actor::workflow(name = "errand", signal = bool)]
+impl Errand {
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+        match self {
+            Self::Payout(key, cents) => cx.child(key, of_ada(cents)).await.map(drop),
+            Self::Ticket => cx.child(cx.key(), Ticket).await.map(drop),
+            Self::Glance => {
+                let signal = cx.signal(HOUR);
+                cx.sleep(SECOND).await?;
+                drop(signal);
+                cx.sleep(SECOND).await
+            }
+            Self::Wire => {
+                let wire = async |cents, attempt| post("wire", cents, attempt).await;
+                cx.step_with("wire", 50, wire).await.map(drop)
+            }
+        }
     }
 }

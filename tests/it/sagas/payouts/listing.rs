@@ -1,14 +1,20 @@
 //! What the keys of expired sagas cost on disk.
 
-use super::{DAY, Shop, code::*};
+use super::{DAY, Shop, code::*, skip};
 use crate::bank::{MINUTE, sleep};
 use futures_util::{StreamExt, stream};
 use std::{fs, ops::Range};
-use vsr_actor::{Cluster, Config, ReplicaId, actors::ActorSystem};
+use vsr_actor::{
+    Cluster, Config, ReplicaId,
+    actors::{ActorSystem, workflows::WorkflowCounts},
+};
 use vsr_test_support::Directory;
 
 /// Small, so that most actors are only on disk.
 const MEMORY_BYTES: u64 = 2 << 20;
+
+/// Its debit is refused, which is the quickest end.
+const UNCOVERED: u64 = u64::MAX;
 
 /// Those of all threads, from files and from the page cache.
 fn bytes_read() -> u64 {
@@ -24,11 +30,12 @@ async fn start_payouts(shop: &Shop, numbers: Range<u64>, cents: u64) {
     stream::iter(numbers).for_each_concurrent(256, start).await;
 }
 
+/// Also lets the events expire, so that a backup has only the keys.
 async fn await_end_of_expiry(shop: &Shop) {
     loop {
-        sleep(MINUTE).await;
-        let counts = shop.system.stats().await.unwrap().workflows["payout"];
-        if counts.running + counts.completed == 0 {
+        skip(30 * DAY).await;
+        let stats = shop.system.stats().await.unwrap();
+        if stats.workflows["payout"] == WorkflowCounts::default() && stats.events == 0 {
             return;
         }
     }
@@ -46,7 +53,7 @@ async fn measure(expired: u64) -> (u64, u64) {
 
     let shop = Shop { system: ActorSystem::new(cluster.client()), cluster: None };
     shop.ada().invoke(Deposit { cents: 1_000_000 }).await.unwrap().unwrap();
-    start_payouts(&shop, 0..expired, 1).await;
+    start_payouts(&shop, 0..expired, UNCOVERED).await;
     await_end_of_expiry(&shop).await;
 
     // A scan also reads deleted records, until a compaction or the regular erasure removes them.

@@ -81,7 +81,7 @@ async fn the_outcome_ends_with_a_key_that_is_not_kept_forever() {
 
     skip(HOUR / 2).await;
     assert_eq!(shop.system.workflows("ticket", None).await, Ok(Vec::new()));
-    assert_eq!(ticket.result().await, Ok(Ok(7)));
+    assert_eq!(ticket.result().await, Ok(Ok(Seat(7))));
 
     skip(HOUR).await;
     assert_eq!(ticket.status().await, Ok(None));
@@ -189,4 +189,38 @@ async fn deleting_all_actors_of_a_type_deletes_its_kept_keys() {
     while shop.system.delete_actors("payout").await.unwrap() > 0 {}
     assert_eq!(shop.payout("old").status().await, Ok(None));
     assert_eq!(shop.system.stats().await.unwrap().actors["payout"], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_parent_passes_an_unknown_outcome_on_as_unknown() {
+    let shop = Shop::open().await;
+    shop.payout("expired").run(of_ada(WITH_LONG_RECEIPT)).await.unwrap().unwrap();
+    shop.await_expiry(&[]).await;
+
+    let errands = [("expired", WITH_LONG_RECEIPT), ("deleted", NEEDS_APPROVAL)];
+    for (key, cents) in errands {
+        shop.system.workflow(key).start(Errand::Payout(key.into(), cents)).await.unwrap();
+    }
+    sleep(MINUTE).await;
+    shop.system.delete_workflow("payout", "deleted").await.unwrap();
+    sleep(MINUTE).await;
+
+    for (key, _) in errands {
+        assert_eq!(shop.system.workflow::<Errand>(key).result().await, Err(GONE), "{key}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_output_whose_type_has_changed_is_gone() {
+    let shop = Shop::open().await;
+    let ticket = shop.system.workflow::<Ticket>("17");
+    ticket.run(Ticket).await.unwrap().unwrap();
+    skip(HOUR / 2).await;
+    SEAT_IS_TEXT.set(true);
+
+    assert_eq!(ticket.status().await.unwrap().unwrap().status, Completed);
+    assert_eq!(ticket.result().await, Err(GONE));
+
+    let parent = shop.system.workflow("17");
+    assert_eq!(tokio::time::timeout(MINUTE, parent.run(Errand::Ticket)).await, Ok(Err(GONE)));
 }

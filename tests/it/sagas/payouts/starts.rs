@@ -109,6 +109,19 @@ async fn a_program_that_repeats_its_starts_on_purpose_is_never_paused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn retrying_a_repeated_start_does_nothing_even_after_its_key_is_free() {
+    let shop = Shop::open().await;
+    for _ in 0..2 {
+        shop.ada().invoke(QueueErrand).await.unwrap();
+    }
+    skip(2 * DAY).await;
+
+    assert_eq!(shop.system.retry_dead_letters(None).await, Ok(1));
+    sleep(MINUTE).await;
+    assert_eq!((sum("wire"), shop.system.stats().await.unwrap().dead_letters), (50, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_payment_creates_no_wallet() {
     let shop = Shop::open().await;
     let pay = async |to: &str| shop.ada().invoke(Pay { to: to.into(), cents: 100 }).await;

@@ -80,6 +80,15 @@ impl Restored {
         self.shop.system.stats().await.unwrap().has_format_8
     }
 
+    /// Counts the warnings of the check before a deploy.
+    async fn warnings(&self) -> usize {
+        let file = self.directory.join("backup");
+        self.replica.backup(&file, |_| ()).await.unwrap();
+        let check = App::workflows(()).check_backup::<Types, 1>(&file, |_, _| ()).unwrap();
+        fs::remove_file(file).unwrap();
+        check.warnings.len()
+    }
+
     /// Counts the workflows of format 5 in a backup.
     async fn compact_keys(&self) -> u64 {
         const FORMAT_5: &[u8] = b"\x93\x05\xc4\x00";
@@ -105,7 +114,8 @@ async fn assert_keys_are_taken(shop: &Shop) {
 
 async fn assert_outcomes_are_unknown(shop: &Shop) {
     for (key, cents) in [("paid 0", 1), ("declined", DECLINED)] {
-        assert_eq!(shop.info(key).await.status, WorkflowStatus::Unknown);
+        let info = shop.info(key).await;
+        assert_eq!((info.status, info.ended_at > Some(0)), (WorkflowStatus::Unknown, true));
         assert_eq!(shop.payout(key).result().await, Err(RequestError::ReplyGone.into()));
         assert_eq!(shop.payout(key).run(of_ada(cents)).await, Err(RequestError::ReplyGone.into()));
     }
@@ -176,4 +186,15 @@ async fn keys_of_format_8_have_their_outcomes() {
     assert_eq!(shop.payout("paid 0").result().await, Ok(Ok("wired 1".into())));
     assert_eq!(shop.payout("declined").result().await, Ok(Err(Declined.into())));
     assert_deleted_key_is_new_work(shop).await;
+}
+
+/// So the guard for that version can be removed at once.
+#[tokio::test(start_paused = true)]
+async fn the_check_ignores_an_ended_workflow_once_no_other_can_have_its_version() {
+    let held = Restored::from(RELEASED, true).await;
+    held.shop.system.workflow("may").run(Rent).await.unwrap().unwrap();
+    RENT_FEE.set(1);
+    assert_eq!(held.warnings().await, 1);
+
+    assert_eq!(held.restart_without_hold().await.warnings().await, 0);
 }

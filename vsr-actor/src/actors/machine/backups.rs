@@ -26,20 +26,27 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         file: impl AsRef<Path>,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<(Backup, u128), ReplicaError> {
-        Self::default().visit_backup(file.as_ref(), false, &mut progress, &mut |_, _| ())
+        let (backup, loaded) =
+            Self::default().visit_backup(file.as_ref(), false, &mut progress, &mut |_, _| ())?;
+        Ok((backup, loaded.state.digest.into()))
     }
 
+    pub(in crate::actors) fn active_version(&self) -> u32 {
+        self.state.head.version
+    }
+
+    /// Returns the backup and its state, which may lack the actors.
     pub(in crate::actors) fn visit_backup(
         mut self,
         file: &Path,
         tries_migration: bool,
         progress: &mut dyn FnMut(u64, u64),
         visit: VisitWorkflow<'_>,
-    ) -> Result<(Backup, u128), ReplicaError> {
+    ) -> Result<(Backup, Self), ReplicaError> {
         let backup = stream_backup::<Self>(file, progress, &mut |from| {
             self.visit_state(from, tries_migration, visit)
         })?;
-        Ok((backup, self.state.digest.into()))
+        Ok((backup, self))
     }
 
     fn visit_state(

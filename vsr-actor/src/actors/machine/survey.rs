@@ -180,7 +180,7 @@ struct Survey {
 
 impl Survey {
     fn type_names(&self) -> Vec<SmolStr> {
-        // Only the library reads a kept key, so no deploy can make one unreadable.
+        // A kept output that no longer fits its type counts as gone, so no deploy can make a kept key unreadable.
         let names = self.state.store.totals.actors.keys();
         names.filter(|name| key_tables::type_of(name).is_none()).cloned().collect()
     }

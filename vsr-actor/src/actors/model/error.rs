@@ -167,7 +167,7 @@ pub enum Failure {
     },
     /// No workflow has this key.
     #[error(
-        "no workflow has this key: it was never started, has expired since its end, or an actor has sent its start, which is still queued"
+        "no workflow has this key: it was never started, was deleted, has expired since its end, or an actor has sent its start, which is still queued"
     )]
     NoWorkflow,
     /// A signal has come too late.

@@ -23,8 +23,10 @@ pub(in crate::actors) fn is_start(message: &[u8]) -> bool {
     const STARTS: [&[u8]; 4] =
         [b"\x81\xa5Start", b"\x81\xa8StartFor", b"\x81\xaaStartChild", b"\x81\xafSignalWithStart"];
 
-    let (_, message) = AskHeader::split(message);
-    STARTS.iter().any(|start| message.starts_with(start))
+    // The dead letter of a repeated start carries its refusal, and starts nothing when it is retried.
+    let (header, message) = AskHeader::split(message);
+    let is_refused = header.is_some_and(|header| header.outcome().is_some());
+    !is_refused && STARTS.iter().any(|start| message.starts_with(start))
 }
 
 /// Returns the name under which users know this variant of `WorkflowMessage`.

@@ -90,8 +90,8 @@ pub enum WorkflowError {
     },
     /// A saga has no result, and its work may or may not stand: an operator has deleted it, or its result has expired.
     ///
-    /// Feeds and timelines show this. A caller that waits gets [`ReplyGone`](crate::RequestError::ReplyGone), and a
-    /// parent saga asks an operator.
+    /// Feeds, timelines and a plain parent get this, and that parent may pass it on. A caller that waits for either gets
+    /// [`ReplyGone`](crate::RequestError::ReplyGone) instead, and a parent saga asks an operator.
     #[error("the outcome is unknown: {reason}")]
     #[non_exhaustive]
     Unknown {

@@ -125,6 +125,13 @@ pub(in crate::actors) struct Attempts {
     pub(in crate::actors) error: Option<String>,
 }
 
+impl Details {
+    /// The key of a step follows from the number, and the check before a deploy compares the input.
+    pub(in crate::actors) fn is_kept_after_end(&self) -> bool {
+        self.number != 0 || self.input.is_some()
+    }
+}
+
 impl Attempts {
     /// The first attempt has succeeded.
     pub(in crate::actors) const FIRST: Self = Self { count: 1, error: None };

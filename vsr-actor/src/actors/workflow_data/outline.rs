@@ -72,7 +72,8 @@ pub(in crate::actors) fn replayable(outline: &[u8], has_seed: bool) -> Option<Ve
             }
             Entry::Done(id, Ok(value), _) if value.is_empty() && have_values.contains(id) => break,
             Entry::Signal(value) | Entry::LateSignal(_, value) if value.is_empty() => break,
-            Entry::Update(..) => break,
+            // The code may have seen an unread signal, and dropped it.
+            Entry::Update(..) | Entry::UnreadSignal(_) => break,
             _ => {}
         }
         append(&(time, entry), &mut journal);

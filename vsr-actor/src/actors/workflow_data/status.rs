@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// Describes one workflow. Times are in nanoseconds since the Unix epoch.
 ///
 /// A saga that has [expired](crate::actors::workflows::Workflow::RETENTION) keeps its status, version, times, commit and
-/// result. One whose status is [unknown](WorkflowStatus::Unknown) has none of them, and its numbers are 0.
+/// result. One whose status is [unknown](WorkflowStatus::Unknown) keeps only the time of its end, and its other numbers are 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkflowInfo {
@@ -99,11 +99,14 @@ impl WorkflowInfo {
     /// Like [`of`](Self::of), and also describes a saga of which only the key is left.
     pub(in crate::actors) fn of_any(key: &str, stored: &Stored) -> Option<Self> {
         let safeguards = &stored.safeguards;
-        if safeguards.key_kept_since.is_none() || !safeguards.declared.is_saga {
+        let Some(kept_since) = safeguards.key_kept_since.filter(|_| safeguards.declared.is_saga)
+        else {
             return Self::of(key, stored);
-        }
+        };
 
-        let unknown = Self::with_status(key, WorkflowStatus::Unknown, stored);
+        // Programs take a workflow without this time for unfinished. A key that never expires may have lost it.
+        let ended_at = Some(kept_since.checked_mul(MILLISECOND).unwrap_or(0));
+        let unknown = Self { ended_at, ..Self::with_status(key, WorkflowStatus::Unknown, stored) };
         let Some(end) = &safeguards.kept_end else { return Some(unknown) };
         let result = end.result().cloned();
         Some(Self {

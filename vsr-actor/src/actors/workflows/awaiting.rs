@@ -90,7 +90,7 @@ impl<W: Workflow> WorkflowRef<W> {
                 WorkflowInfo { output: Some(output), .. } => {
                     return Ok(Ok(self.0.system.connection.decode::<Run<W>, _>(&output)?));
                 }
-                WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
+                WorkflowInfo { error: Some(error), .. } => return failed::<W>(error),
                 WorkflowInfo {
                     status: WorkflowStatus::Completed | WorkflowStatus::Unknown,
                     ..
@@ -135,10 +135,15 @@ impl<W: Workflow> WorkflowRef<W> {
 
     fn decode_end(&self, event: &[u8]) -> Awaited<W> {
         match self.0.system.connection.decode::<Run<W>, Result<_, WorkflowError>>(event)? {
-            Err(error) if error.is_unknown() => Err(RequestError::ReplyGone.into()),
-            result => Ok(result),
+            Ok(output) => Ok(Ok(output)),
+            Err(error) => failed::<W>(error),
         }
     }
+}
+
+/// Callers take an error for a failure that has left nothing, so an unknown outcome must not be one.
+fn failed<W: Workflow>(error: WorkflowError) -> Awaited<W> {
+    if error.is_unknown() { Err(RequestError::ReplyGone.into()) } else { Ok(Err(error)) }
 }
 
 /// Replaces the error of a read, which would claim that nothing was executed.

@@ -11,7 +11,8 @@ use crate::{
         workflow_data::stored::Stored,
     },
 };
-use std::path::Path;
+use smol_str::SmolStr;
+use std::{collections::BTreeSet, path::Path};
 
 const ENDED: &str = "it has ended, but one that gets as far before the deploy would become stuck";
 
@@ -31,6 +32,27 @@ pub struct WorkflowCheck {
     pub warnings: Vec<(ActorId, String)>,
 }
 
+#[derive(Default)]
+struct Findings {
+    check: WorkflowCheck,
+    /// The ended workflows that the code does not match, each with its version and the reason.
+    ended: Vec<(ActorId, u32, String)>,
+    /// The types and the versions of the other workflows.
+    unfinished: BTreeSet<(SmolStr, u32)>,
+}
+
+impl Findings {
+    /// An ended workflow matters only while another can have its version, so the guard of an old one may be removed.
+    fn finish(mut self, active: u32) -> WorkflowCheck {
+        for (actor, version, reason) in self.ended {
+            if version >= active || self.unfinished.contains(&(actor.type_name.clone(), version)) {
+                self.check.warnings.push((actor, format!("{ENDED}: {reason}")));
+            }
+        }
+        self.check
+    }
+}
+
 impl Effects {
     /// Replays the journal of every unfinished workflow with the registered code, and runs no step. `actors` is
     /// usually the state that [`Backup::load`](crate::Backup::load) returns.
@@ -45,11 +67,11 @@ impl Effects {
         &self,
         actors: &Actors<T, VERSION>,
     ) -> WorkflowCheck {
-        let mut check = WorkflowCheck::default();
+        let mut findings = Findings::default();
         actors.visit_workflows(&mut |actor, record| {
-            self.check_one(VERSION, actor, record, &mut check)
+            self.check_one(VERSION, actor, record, &mut findings)
         });
-        check
+        findings.finish(actors.active_version())
     }
 
     /// Like [`check_workflows`](Self::check_workflows), for a backup that may be larger than the memory. `progress`
@@ -66,20 +88,15 @@ impl Effects {
         let actors = Actors::<T, VERSION>::default();
         self.__declare_to(&actors);
 
-        let mut check = WorkflowCheck::default();
-        actors.visit_backup(file.as_ref(), true, &mut progress, &mut |actor, record| {
-            self.check_one(VERSION, actor, record, &mut check);
-        })?;
-        Ok(check)
+        let mut findings = Findings::default();
+        let (_, loaded) =
+            actors.visit_backup(file.as_ref(), true, &mut progress, &mut |actor, record| {
+                self.check_one(VERSION, actor, record, &mut findings);
+            })?;
+        Ok(findings.finish(loaded.active_version()))
     }
 
-    fn check_one(
-        &self,
-        version: u32,
-        actor: &ActorId,
-        record: &Encoded,
-        check: &mut WorkflowCheck,
-    ) {
+    fn check_one(&self, version: u32, actor: &ActorId, record: &Encoded, findings: &mut Findings) {
         let stored = Stored::in_record(record);
         // A saga that asks needs matching code once it has its answer.
         let was_stuck = stored.as_ref().is_ok_and(|stored| {
@@ -90,16 +107,18 @@ impl Effects {
             (Ok(stored), code) if !stored.progress.is_unfinished() => {
                 let replayed = code.map(|code| Replay::check_ended(code, version, actor, &stored));
                 if let Some(Err(reason)) = replayed {
-                    check.warnings.push((actor.clone(), format!("{ENDED}: {reason}")));
+                    findings.ended.push((actor.clone(), stored.progress.version, reason));
                 }
                 return;
             }
             (Ok(stored), Some(code)) => {
+                findings.unfinished.insert((actor.type_name.clone(), stored.progress.version));
                 Replay::of(code, version, actor, &stored).map(|replay| replay.warnings())
             }
             (Ok(_), None) => Err(NO_CODE.into()),
         };
 
+        let check = &mut findings.check;
         check.replayed += 1;
         match replayed {
             Ok(warnings) => {

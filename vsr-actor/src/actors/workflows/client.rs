@@ -89,7 +89,14 @@ impl<W: Workflow> WorkflowRef<W> {
     /// that was not kept.
     async fn status_of_key(&self) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
         let (run, position) = self.0.state().await?;
-        Ok((WorkflowInfo::of_any(self.0.id.key(), &run.stored), position))
+        let mut info = WorkflowInfo::of_any(self.0.id.key(), &run.stored);
+
+        // No check before a deploy reads the kept keys, so the type may have changed since.
+        if let Some(info) = info.as_mut().filter(|_| run.has_only_key()) {
+            let connection = &self.0.system.connection;
+            info.output.take_if(|output| connection.decode::<Run<W>, W::Output>(output).is_err());
+        }
+        Ok((info, position))
     }
 }
 

@@ -153,7 +153,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// a repeated start never runs again.
     ///
     /// A saga keeps its status, its times and its result with the key, so keep personal data out of its output and its
-    /// errors. An output above 256 bytes is dropped, and a larger error is shortened. Callers then still learn from
+    /// errors. An output above 256 bytes is dropped, as is one whose type no longer fits, and a larger error is shortened. Callers then still learn from
     /// [`status`](WorkflowRef::status) that the saga has completed.
     ///
     /// A plain workflow keeps only a fingerprint of its input. `status()` then returns `None` although `start` returns
@@ -165,7 +165,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
     /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
     /// deleted, or has expired after an undo. A completed key stays taken, unless [`KEY_RETENTION`](Self::KEY_RETENTION) is set.
-    /// `docs/reference/limits.md` says how many bytes it takes.
+    /// `docs/actors-on-disk.md` says how many bytes it takes.
     ///
     /// [`#[saga]`](macro@crate::saga) sets it. Without it, each start draws new step keys, and a
     /// child derives its step keys from its parent's.

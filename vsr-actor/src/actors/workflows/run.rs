@@ -190,6 +190,8 @@ fn input_of<W: Workflow>(
     cx: &mut ActorContext<Run<W>>,
 ) -> Result<Input, Failure> {
     Ok(match message {
+        // The dead letter of a repeated start carries its refusal.
+        WorkflowMessage::Start(_) if cx.answer.is_some() => return Err(Failure::repeated_start()),
         WorkflowMessage::Start(input) => Input::Start(encoded_checked(&input)?, Starter::Caller),
         WorkflowMessage::Signal(signal) => Input::Signal(encoded_checked(&signal)?),
         WorkflowMessage::Cancel => Input::Cancel,

@@ -91,7 +91,7 @@ impl<A: Actor> ActorContext<'_, A> {
     /// whether the workflow key is taken.
     ///
     /// If it is taken, this handler's changes stay, and the start becomes a [dead letter](crate::actors::DeadLetter).
-    /// Repeated starts never pause the workflow's type: once that has half of
+    /// If its input is equal, that letter only reports the start, and a retry never runs it. Repeated starts never pause the workflow's type: once that has half of
     /// [`dead_letters_max`](crate::actors::ActorLimits::dead_letters_max), they are only logged.
     ///
     /// The start is queued like any [message](Self::send). So a caller who learns the key from this handler's reply may

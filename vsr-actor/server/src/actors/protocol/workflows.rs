@@ -38,6 +38,13 @@ pub(crate) enum Request {
         after: Option<String>,
         count: usize,
     },
+    /// Clears the possible losses on one page of the index. `count` is that of the earlier pages.
+    ResolveAll {
+        name: String,
+        note: String,
+        after: Option<String>,
+        count: usize,
+    },
     /// Counts and lists what needs an operator.
     Attention {
         json: bool,
@@ -117,6 +124,7 @@ impl Request {
             | Self::Show { name, .. }
             | Self::Change { name, .. }
             | Self::Recent { name, .. }
+            | Self::ResolveAll { name, .. }
             | Self::RetryAll { name, .. } => Some(name),
             Self::Select { change, .. } | Self::ChangeBatch { change, .. } => Some(&change.name),
             Self::Signal(message) | Self::Update { message, .. } => Some(&message.name),
@@ -127,7 +135,13 @@ impl Request {
     pub(super) fn is_logged(&self) -> bool {
         match self {
             Self::ChangeBatch { change, .. } => !matches!(change.action, BulkAction::Signal { .. }),
-            _ => matches!(self, Self::Change { .. } | Self::RetryAll { .. } | Self::Release),
+            _ => matches!(
+                self,
+                Self::Change { .. }
+                    | Self::RetryAll { .. }
+                    | Self::ResolveAll { .. }
+                    | Self::Release
+            ),
         }
     }
 }

@@ -6,6 +6,7 @@ mod changes;
 mod check;
 pub(super) mod discards;
 mod list;
+mod losses;
 mod one_or_many;
 mod questions;
 mod recent;
@@ -140,8 +141,18 @@ enum Action<S: Args> {
     ///
     /// It does not end a saga that asks a question: use `workflows answer` for that.
     Resolve {
-        #[command(flatten)]
-        workflow: One,
+        /// The name of the workflow's type.
+        #[arg(value_name = "TYPE")]
+        name: String,
+        /// The workflow's key. Put -- before a key that starts with a hyphen.
+        #[arg(required_unless_present = "all")]
+        key: Option<String>,
+        /// Reads KEY as a JSON string, such as '"line\nbreak"'.
+        #[arg(long)]
+        quoted: bool,
+        /// Clears all possible losses of the type, and prints each with its reason. It ends no workflow.
+        #[arg(long, conflicts_with = "key")]
+        all: bool,
         /// What you have done. The timeline keeps it.
         #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
         note: String,
@@ -314,7 +325,12 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
         Action::Question(workflow) => workflow.change(Change::Question),
         Action::Release => Some(Request::Release),
         Action::Delete(workflow) => workflow.change(Change::Delete),
-        Action::Resolve { workflow, note } => workflow.change(Change::Resolve { note }),
+        Action::Resolve { name, key: Some(key), quoted, note, .. } => {
+            One { name, key, quoted }.change(Change::Resolve { note })
+        }
+        Action::Resolve { name, key: None, note, .. } => {
+            Some(Request::ResolveAll { name, note, after: None, count: 0 })
+        }
         Action::Retry { name, key: Some(key), quoted, .. } => {
             One { name, key, quoted }.change(Change::Retry)
         }

@@ -1,6 +1,6 @@
 //! Answers the requests of the command `workflows`, and of the live page.
 
-use super::{attention, bulk, changes, list, questions, recent, show};
+use super::{attention, bulk, changes, list, losses, questions, recent, show};
 use crate::actors::{
     json,
     protocol::{Outcome, workflows::Request},
@@ -37,6 +37,9 @@ pub(in crate::actors) async fn answer(
         }
         Request::RetryAll { name, after, count } => {
             changes::retry_page(system, name, after, count).await
+        }
+        Request::ResolveAll { name, note, after, count } => {
+            losses::resolve_page(system, name, note, after, count).await
         }
         Request::Recent { name, filter, after } => recent::page(system, name, filter, after).await,
         Request::Select { change, after } => bulk::select(system, types, change, after).await,

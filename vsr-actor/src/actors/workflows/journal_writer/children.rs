@@ -51,22 +51,41 @@ impl Starter {
 impl JournalWriter<'_, '_> {
     /// Lets a saga run its own child again, with new keys, if the work of the last run does not stand.
     pub(super) fn make_room_for_retry(&mut self, starter: Starter) {
-        let is_own =
-            starter.role().is_some() && self.safeguards.parent.as_ref() == self.call.sender;
-        if is_own && self.can_run_again() {
+        if self.is_child_of(starter) && self.can_run_again() {
             self.delete();
         }
     }
 
+    /// Whether the sender is the saga that has started this workflow.
+    fn is_child_of(&self, starter: Starter) -> bool {
+        starter.role().is_some() && self.safeguards.parent.as_ref() == self.call.sender
+    }
+
     pub(super) fn can_run_again(&self) -> bool {
         let has_failed = matches!(self.progress.end, Some((_, Err(_))));
-        let needs_operator = self.progress.is_unfinished() || self.may_have_left_work();
+        let needs_operator = self.progress.is_unfinished() || self.is_possible_loss();
         (has_failed || self.safeguards.undone_by.is_some()) && !needs_operator
+    }
+
+    /// A second run would erase the mark, and the timeline that an operator needs.
+    fn is_possible_loss(&self) -> bool {
+        self.safeguards.declared.possible_loss.is_some()
     }
 
     pub(super) fn check_sharing(&self, starter: Starter) -> Result<(), Failure> {
         let is_taken = self.safeguards.declared.is_exclusive && starter.waiter().is_some();
-        if is_taken || starter.is_exclusive() { Err(Failure::ChildTaken) } else { Ok(()) }
+        if !is_taken && !starter.is_exclusive() {
+            return Ok(());
+        }
+
+        let has_failed = matches!(self.progress.end, Some((_, Err(_))));
+        if has_failed && self.is_child_of(starter) && self.is_possible_loss() {
+            let child = self.call.actor;
+            return Err(Failure::not_applicable(format!(
+                "the child {child} is a possible loss: settle that, run `workflows resolve`, and then retry"
+            )));
+        }
+        Err(Failure::ChildTaken)
     }
 
     /// Answers a parent, or lets it wait. Returns the error for any other sender.
@@ -98,7 +117,7 @@ impl JournalWriter<'_, '_> {
                     (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
                 self.turn_away(sender, waiter, Obstacle::UndoneChild(start));
             }
-            (Ok(()), _) => match self.outcome().cloned() {
+            (Ok(()), _) => match self.outcome() {
                 Some(outcome) => self.tell(sender, waiter, outcome),
                 None => self.progress.parents.push((sender, waiter)),
             },
@@ -107,9 +126,16 @@ impl JournalWriter<'_, '_> {
     }
 
     /// Returns the result of a workflow that has ended, or that of an expired saga if its key has it.
-    fn outcome(&self) -> Option<&Outcome> {
-        let own = self.progress.end.as_ref().map(|(_, outcome)| outcome);
-        own.or_else(|| self.safeguards.kept_end.as_ref()?.result())
+    fn outcome(&self) -> Option<Outcome> {
+        if let Some((_, outcome)) = &self.progress.end {
+            return Some(outcome.clone());
+        }
+
+        // No check before a deploy reads the kept keys, so the type may have changed since.
+        match self.safeguards.kept_end.as_ref()?.result()? {
+            Ok(output) => (self.rules.check_output)(output).ok().map(Ok),
+            Err(error) => Some(Err(error.clone())),
+        }
     }
 
     fn turn_away(&mut self, parent: ActorId, waiter: Waiter, obstacle: Obstacle) {
@@ -242,14 +268,20 @@ impl JournalWriter<'_, '_> {
         if run != self.progress.run || self.open(id).is_none() {
             return Err(self.unnoticed_child(failure));
         }
-        if self.is_saga() && failure == Failure::NoWorkflow {
-            // The child has run before, and only its key is left.
-            let error = if self.call.format.names_unknown_outcomes() {
-                WorkflowError::unknown("the child has run before, and its result has expired")
-            } else {
-                failure.into()
-            };
-            self.failed_after_commit(id, error);
+
+        // The child has run before, and only its key is left.
+        let has_expired = failure == Failure::NoWorkflow;
+        let is_of_saga =
+            self.call.sender.is_some_and(|child| self.call.sagas.types.contains(&child.type_name));
+        if has_expired
+            && (self.is_saga() || is_of_saga)
+            && self.call.format.names_unknown_outcomes()
+        {
+            let error =
+                WorkflowError::unknown("the child has run before, and its result has expired");
+            self.finish(id, Err(error), Attempts::default());
+        } else if has_expired && self.is_saga() {
+            self.failed_after_commit(id, failure.into());
         } else {
             self.replied(id, Some(Err(failure)));
         }

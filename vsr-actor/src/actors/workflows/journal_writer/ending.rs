@@ -50,10 +50,9 @@ impl JournalWriter<'_, '_> {
             self.send(self.call.actor.clone(), Control::Undelivered(reason.clone()));
         }
 
-        // The keys of steps follow from the numbers in their details.
         let mut entries: Vec<_> = entries(self.journal)
             .flatten()
-            .filter(|(_, entry)| !matches!(entry, Entry::Details(details) if details.number == 0))
+            .filter(|(_, entry)| !matches!(entry, Entry::Details(details) if !details.is_kept_after_end()))
             .collect();
         if self.format().tracks_signals() {
             self.safeguards.unread_signals = mark_unread(&mut entries, leftovers);

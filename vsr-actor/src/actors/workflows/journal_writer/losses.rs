@@ -6,11 +6,9 @@ use crate::actors::{
     workflow_data::journal::{Entry, Kind, Label},
     workflows::WorkflowError,
 };
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const UNREAD: &str = "it has ended without reading a signal that it had accepted";
-
-/// Begins the reason of a saga that has left nothing behind, but has not done its work. That reason comes last.
-const HANDLER_FAILED: &str = "a handler has failed instead of refusing";
 
 impl JournalWriter<'_, '_> {
     pub(super) fn add_possible_loss(&mut self, reason: &str) {
@@ -18,12 +16,6 @@ impl JournalWriter<'_, '_> {
             let loss = &mut self.safeguards.declared.possible_loss;
             *loss = Some(loss.take().map_or(reason.into(), |other| format!("{other}; {reason}")));
         }
-    }
-
-    /// Whether it may have left work or a signal that a second run would hide.
-    pub(super) fn may_have_left_work(&self) -> bool {
-        let loss = self.safeguards.declared.possible_loss.as_ref();
-        loss.is_some_and(|reasons| !reasons.starts_with(HANDLER_FAILED))
     }
 
     /// Shows an operator a failure of a plain workflow that may have left work half done.
@@ -45,7 +37,7 @@ impl JournalWriter<'_, '_> {
 
     /// Shows an operator what the result of an ended saga does not say.
     pub(super) fn mark_hidden_faults(&mut self, entries: &[(u64, Entry)]) {
-        let journal = Journal(entries);
+        let journal = Journal::read(entries);
         let has_failed = matches!(self.progress.end, Some((_, Err(_))));
         let reasons = [
             journal.changing_refusal().filter(|_| Clause::MarkChangingRefusals.holds()),
@@ -60,67 +52,72 @@ impl JournalWriter<'_, '_> {
     }
 }
 
-/// The entries of a saga. Each search describes the first operation that it finds.
-struct Journal<'a>(&'a [(u64, Entry)]);
+/// What a saga's calls and children have met. Each search describes the first operation that it finds.
+#[derive(Default)]
+struct Journal<'a> {
+    calls: BTreeMap<u32, &'a Label>,
+    children: BTreeMap<u32, &'a Label>,
+    /// The calls that have changed something.
+    changed: BTreeSet<u32>,
+    refused: BTreeSet<u32>,
+    /// The errors about which no operator was asked.
+    unseen_errors: BTreeMap<u32, &'a WorkflowError>,
+}
 
-impl Journal<'_> {
-    fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.0.iter().map(|(_, entry)| entry)
-    }
-
-    fn label(&self, id: u32, kind: Kind) -> Option<&Label> {
-        self.entries().find_map(|entry| match entry {
-            Entry::Issued(label) if label.id == id && label.kind == kind => Some(label),
-            _ => None,
-        })
-    }
-
-    /// Iterates over the operations that have ended with an error, unless an operator was asked about that.
-    fn unseen_errors(&self) -> impl Iterator<Item = (u32, &WorkflowError)> {
-        let was_asked = |id| {
-            self.entries()
-                .any(|entry| matches!(entry, Entry::Asked(doubt) if doubt.subject == Some(id)))
-        };
-        self.entries().filter_map(move |entry| match entry {
-            Entry::Done(id, Err(error), _) if !was_asked(*id) => Some((*id, error)),
-            _ => None,
-        })
+impl<'a> Journal<'a> {
+    fn read(entries: &'a [(u64, Entry)]) -> Self {
+        let mut journal = Self::default();
+        for (_, entry) in entries {
+            match entry {
+                Entry::Issued(label) if label.kind == Kind::Call => {
+                    journal.calls.insert(label.id, label);
+                }
+                Entry::Issued(label) if label.kind == Kind::Child => {
+                    journal.children.insert(label.id, label);
+                }
+                Entry::Repeatable(id, false) => _ = journal.changed.insert(*id),
+                Entry::Refusal(id, _) => _ = journal.refused.insert(*id),
+                Entry::Done(id, Err(error), _) => _ = journal.unseen_errors.insert(*id, error),
+                Entry::Asked(doubt) => {
+                    if let Some(id) = doubt.subject {
+                        journal.unseen_errors.remove(&id);
+                    }
+                }
+                _ => {}
+            }
+        }
+        journal
     }
 
     fn changing_refusal(&self) -> Option<String> {
-        let has_changed = |id| {
-            self.entries()
-                .any(|entry| matches!(entry, Entry::Repeatable(call, false) if *call == id))
-        };
-        let label = self.entries().find_map(|entry| match entry {
-            Entry::Refusal(id, _) if has_changed(*id) => self.label(*id, Kind::Call),
-            _ => None,
-        })?;
+        let label = self.refused.intersection(&self.changed).find_map(|id| self.calls.get(id))?;
         Some(format!(
             "`{label}` has refused, but has changed something that no undo action takes back: make it a \
              `#[transaction]` that refuses with `Err`"
         ))
     }
 
-    /// Since format 8, the saga asks instead.
+    /// Since format 8, a saga that still awaits the child asks instead.
     fn unknown_child(&self) -> Option<String> {
         let is_unknown = |error: &WorkflowError| {
             error.is_unknown() || *error == WorkflowError::Refused(Failure::NoWorkflow)
         };
-        let mut unknown = self.unseen_errors().filter(|(_, error)| is_unknown(error));
-        let label = unknown.find_map(|(id, _)| self.label(id, Kind::Child))?;
-        Some(format!("it has taken `{label}` for failed, but the outcome of that is unknown"))
+        let mut unknown = self.unseen_errors.iter().filter(|(_, error)| is_unknown(error));
+        let label = unknown.find_map(|(id, _)| self.children.get(id))?;
+        Some(format!("it has gone on without `{label}`, although the outcome of that is unknown"))
     }
 
     fn failed_call(&self) -> Option<String> {
-        self.unseen_errors().find_map(|(id, error)| match error {
+        self.unseen_errors.iter().find_map(|(id, error)| match error {
             // No handler has run. Any caller could raise the alert with a long key.
             WorkflowError::Refused(Failure::TooLarge { limit, .. }) if limit == "KEY_BYTES_MAX" => {
                 None
             }
             WorkflowError::Refused(failure) => {
-                let label = self.label(id, Kind::Call)?;
-                Some(format!("{HANDLER_FAILED}, so `{label}` was not done: {failure}"))
+                let label = self.calls.get(id)?;
+                Some(format!(
+                    "a handler has failed instead of refusing, so `{label}` was not done: {failure}"
+                ))
             }
             _ => None,
         })

@@ -8,7 +8,6 @@ use crate::actors::{
     model::Failure,
     workflow_data::{
         control::{Control, Obstacle},
-        error::DELETED,
         journal::{Attempts, Entry, Outcome},
         stored::PendingOperation,
         terms::Role,
@@ -26,11 +25,6 @@ fn size_of(outcome: &Outcome) -> usize {
 impl JournalWriter<'_, '_> {
     /// Takes the outcome of a step or a child.
     pub(super) fn finish(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
-        // A plain workflow may pass a child's error on, but its own outcome is known.
-        let outcome = match outcome {
-            Err(error) if error.is_unknown() && !self.is_saga() => Err(DELETED.into()),
-            outcome => outcome,
-        };
         if !self.format().waits_at_limits() {
             return self.record(id, outcome, attempts);
         }

@@ -54,11 +54,11 @@ pub(super) fn saga_mark(operations: &mut Operations) -> Result<(), String> {
 /// Makes up for what the journal of an ended workflow has dropped from the details of the next operation, so that only
 /// the rest is compared. Returns `None` if it has dropped them all.
 pub(super) fn completed(mut kept: Details, operations: &Operations) -> Option<Details> {
-    let own = &operations.starts.front()?.details;
+    let own = &operations.starts.front().filter(|_| kept.is_kept_after_end())?.details;
     if kept.input.is_none() && kept.hash == own.hash {
         kept.input.clone_from(&own.input);
     }
-    (kept.number != 0).then_some(kept)
+    Some(kept)
 }
 
 /// Matches an entry with the next operation that the code has created.

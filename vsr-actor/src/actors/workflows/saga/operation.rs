@@ -144,7 +144,7 @@ fn message_type<M: Serialize + DeserializeOwned>() -> MessageType {
 /// create the child before the parent does.
 ///
 /// If the saga starts its own child again after that has failed or was undone, the child runs anew,
-/// with new step keys. A child that has left an unread signal or a change behind repeats its failure instead, until an
+/// with new step keys. A child that is a possible loss fails again instead, until an
 /// operator has [resolved](crate::actors::ActorSystem::resolve_workflow) that.
 pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
     let to = ActorId::of::<Run<C>>(key.as_ref());

@@ -206,7 +206,9 @@ impl<W: Workflow> Driver<W> {
         let mock = self.calls.get_mut(to.type_name())?;
         let reply = mock(to.key(), message.clone());
         let (question, _) = AskHeader::split(message);
-        Some(AskHeader::Answer(Ok(reply)).with(question?.then(true)?))
+        // A mock has no state. A plain workflow must still undo its call, but in a saga its refusal is no loss.
+        let has_changed = !self.actor.state().stored.safeguards.declared.is_saga;
+        Some(AskHeader::Answer(Ok(reply)).with(question?.then(has_changed)?))
     }
 }
 
