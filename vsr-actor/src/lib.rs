@@ -328,16 +328,16 @@ pub use vsr_macros::workflow;
 /// ```
 /// use vsr_actor::actors::{prelude::*, workflows::saga::*};
 ///
-/// # async fn post(_: u64, _: Attempt) -> Result<Result<(), String>, EffectError> { Ok(Ok(())) }
-/// #[derive(Serialize, Deserialize)]
-/// struct Order { cents: u64 }
+/// # async fn post(_: Order, _: Attempt) -> Result<Result<(), String>, EffectError> { Ok(Ok(())) }
+/// #[derive(Clone, Serialize, Deserialize)]
+/// struct Order { customer: String, cents: u64 }
 ///
 /// #[vsr_actor::saga(name = "order")]
 /// impl Order {
 ///     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
-///         let Self { cents } = self;
-///         cx.undoable(step("charge", cents, post), move |()| step("refund", cents, post)).await?;
-///         cx.irreversible(step("ship", cents, post)).await
+///         let refund = step("refund", self.clone(), post);
+///         cx.undoable(step("charge", self.clone(), post), |()| refund).await?;
+///         cx.irreversible(step("ship", self, post)).await
 ///     }
 /// }
 /// ```

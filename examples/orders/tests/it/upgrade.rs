@@ -52,7 +52,13 @@ fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
         is_screening.then_some(()).ok_or("the new version is not active".into())
     });
     load.audit();
+    assert!(has_format_8(&shop));
     servers.iter_mut().for_each(|server| server.assert_running());
+}
+
+fn has_format_8(shop: &Shop) -> bool {
+    let system = shop.connect_to([0, 1, 2]);
+    shop.runtime.block_on(system.stats()).unwrap().has_format_8
 }
 
 /// Runs a test with today's binary as the primary and the release at the backups, and then the other way round.
@@ -87,6 +93,7 @@ fn a_backup_of_another_release_is_fed_against_receipts() {
         let servers = [(0, primary), (1, backups), (2, backups)]
             .map(|(id, binary)| shop.start(binary, id, ""));
         lead_with_replica_0(&shop);
+        assert!(!has_format_8(&shop), "the release could not read it");
 
         let is_window_full = || {
             let status = shop.status(0).unwrap();

@@ -16,16 +16,17 @@
 //! use std::time::Duration;
 //! use vsr_actor::actors::{prelude::*, workflows::{saga::*, *}};
 //!
-//! # #[derive(Serialize, Deserialize)]
-//! # struct Order { cents: u64 }
+//! # #[derive(Clone, Serialize, Deserialize)]
+//! # struct Order { customer: String, cents: u64 }
 //! # impl Workflow for Order { const NAME: &str = "order"; type Signal = bool; type Output = (); }
-//! # async fn post(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
-//! async fn order(Order { cents }: Order, mut cx: Saga<Order>) -> Result<(), Aborted> {
-//!     cx.undoable(step("charge", cents, post), move |()| step("refund", cents, post)).await?;
+//! # async fn post(_: Order, _: Attempt) -> Result<(), EffectError> { Ok(()) }
+//! async fn order(input: Order, mut cx: Saga<Order>) -> Result<(), Aborted> {
+//!     let refund = step("refund", input.clone(), post);
+//!     cx.undoable(step("charge", input.clone(), post), |()| refund).await?;
 //!     if cx.signal(Duration::from_secs(86_400)).await? != Some(true) {
 //!         return cx.abort("not approved");
 //!     }
-//!     cx.irreversible(step("ship", cents, post)).await
+//!     cx.irreversible(step("ship", input, post)).await
 //! }
 //!
 //! let effects = Effects::new().saga(order);
