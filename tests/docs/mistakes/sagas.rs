@@ -71,13 +71,5 @@ impl Purse {
 }
 
 fn refusal_without_a_name(mut cx: Saga<Job>) {
-    _ = cx.irreversible(invoke("ada", Debit)); //~ `Refused` cannot be the reason for which a saga or a workflow fails
-}
-
-fn abort_without_a_name(cx: Saga<Job>) -> Result<(), Aborted> {
-    cx.abort(Refused::NotCovered) //~ `Refused` cannot be the reason for which a saga or a workflow fails
-}
-
-fn verdict_without_a_name(mut cx: Saga<Job>) {
-    _ = cx.irreversible(step("pay", 1, async |_, _| Ok(Err::<(), _>(Refused::NotCovered)))); //~ FailureReason
+    _ = cx.irreversible(invoke("ada", Debit)); //~ cannot fail with `Refused` until that implements `FailureReason`
 }

@@ -82,7 +82,7 @@ meters! {
     workflows_stuck: Gauge by "workflow": &'static str;
     /// Workflows that wait for an operator, because an undo action has failed.
     workflows_undo_failed: Gauge by "workflow": &'static str;
-    /// Workflows that have left a signal unread or may have left work half done, until an operator resolves them or they expire.
+    /// Workflows that have met a bug in a handler, left a signal unread or may have left work half done, until an operator resolves them.
     workflows_possible_losses: Gauge by "workflow": &'static str;
     /// 1 while sagas are held after a restore or a force, otherwise 0.
     sagas_held: Gauge;

@@ -22,7 +22,7 @@ thread_local! {
 /// If a deploy makes a stored value undecodable, [`WorkflowError::reason`] returns `None` to a
 /// caller, and makes a workflow that calls it stuck.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be the reason for which a saga or a workflow fails",
+    message = "a saga or a workflow cannot fail with `{Self}` until that implements `FailureReason`",
     label = "this refuses with `{Self}`",
     note = "add `impl FailureReason for {Self} {{ const REASON: &str = \"a name that never changes\"; }}`",
     note = "that needs `Serialize`, `Deserialize` and `Display`"
