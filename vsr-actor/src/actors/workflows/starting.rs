@@ -26,7 +26,7 @@ impl<A: Actor> Transaction<'_, '_, A> {
     /// Starts a workflow as a part of this transaction. The workflow exists once that commits, and never if it does not.
     ///
     /// ```
-    /// use vsr_actor::actors::{TestActor, prelude::*};
+    /// use vsr_actor::actors::{TestActor, prelude::*, workflows::*};
     /// # #[derive(Serialize, Deserialize)]
     /// # struct Shipment { parcels: u32 }
     /// # impl Workflow for Shipment { const NAME: &str = "shipment"; type Signal = (); type Output = (); }
