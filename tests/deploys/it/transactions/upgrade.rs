@@ -156,8 +156,13 @@ async fn a_transaction_that_becomes_a_message_keeps_its_timers_and_idempotency_k
 
 async fn assert_deploy_keeps_timers_and_keys(first: Binary, second: Binary) {
     // The timer is due at once, but only the second binary may fire it.
-    let mut servers = WalletServers::new(first, "--hold-deliveries");
+    let mut servers = WalletServers::new(SAME_VERSION, "--hold-deliveries");
     let system = servers.connect().await;
+
+    // The release founds the group, because it could not read the format of one that today's binary has founded.
+    open_wallet(&system, "ada", 0).await;
+    servers.deploy(&IDS, first);
+
     let ada = system.actor::<Wallet>("ada");
     let deposit =
         async |key: &str, cents| ada.with_idempotency_key(key).invoke(Deposit { cents }).await;
