@@ -71,13 +71,13 @@ mod tests {
 
         ada.invoke(Subscribe).unwrap().unwrap();
         ada.invoke(Subscribe).unwrap().unwrap();
-        ada.advance(119 * PERIOD).unwrap();
-        assert!(is_renewed(&mut ada, 120) && !is_renewed(&mut ada, 121));
+        ada.advance(1199 * PERIOD).unwrap();
+        assert!(is_renewed(&mut ada, 1200) && !is_renewed(&mut ada, 1201));
 
         ada.invoke(Cancel).unwrap();
         assert!(ada.timers().is_empty());
 
         ada.invoke(Subscribe).unwrap().unwrap();
-        assert!(is_renewed(&mut ada, 121));
+        assert!(is_renewed(&mut ada, 1201));
     }
 }
