@@ -158,6 +158,15 @@ pub(crate) trait Machine: Send + Sync {
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, ReplicaError>;
 
+    /// Like `restore`, but `cluster` may be the original one.
+    async fn restore_as(
+        &self,
+        log: &FileLog,
+        from: &Path,
+        id: ReplicaId,
+        cluster: ClusterId,
+    ) -> Result<Record, ReplicaError>;
+
     async fn restore_archive(&self, restore: Restore<'_>) -> Result<Record, ReplicaError>;
 
     /// Loads a backup, and describes the state in it.
@@ -293,6 +302,16 @@ impl<M: StateMachine> Machine for Typed<M> {
     ) -> Result<Record, ReplicaError> {
         check_target(log)?;
         log.force_from_with(from, id, cluster, (self.factory)()).await
+    }
+
+    async fn restore_as(
+        &self,
+        log: &FileLog,
+        from: &Path,
+        id: ReplicaId,
+        cluster: ClusterId,
+    ) -> Result<Record, ReplicaError> {
+        log.restore_as(from, id, cluster, (self.factory)()).await
     }
 
     async fn restore_archive(&self, restore: Restore<'_>) -> Result<Record, ReplicaError> {

@@ -14,11 +14,11 @@ const COMMANDS: [&str; 10] = [
 ];
 
 /// The commands that only a server with actors has.
-const ACTOR_COMMANDS: [&str; 4] = ["actors", "dead-letters", "effects", "workflows"];
+const ACTOR_COMMANDS: [&str; 5] = ["actors", "dead-letters", "effects", "recovery", "workflows"];
 
 /// Tells the operator what to do about effects after a restore or a force.
 pub(crate) const HELD: &str = "Effects are held after a restore or a force, because the original group may \
-    have run them. Switch that group off, compare with the receivers, and then run `effects resume`. An effect repeats \
+    have run them. `recovery` says what to do before `recovery continue` or `effects resume` ends that. An effect repeats \
     its idempotency key. Do not discard one that has arrived: its actor would take it for failed.";
 
 /// Reads the numbers of the actors from a replica's own state, which needs no quorum.

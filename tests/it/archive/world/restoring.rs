@@ -66,6 +66,7 @@ impl Listing {
             cluster: &|_| CLUSTER,
             // So little that some replays move their actors to the disk.
             memory_bytes: 64 << 10,
+            provenance: None,
         };
         restore.run(S::default()).await.map(drop).map_err(|error| error.to_string())
     }

@@ -334,6 +334,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
         apply: |group, commit, logged| group.apply(commit, logged),
         guarded: None,
         enter_version: |_, _| (),
+        sequel: |_| None,
     });
 
     fn handle_commit(&mut self, commit: &Commit, Operation(submitted): Operation) -> Reply {

@@ -135,6 +135,14 @@ impl Catalog {
         of_log.into_iter().chain(of_bases).max_by_key(|point| point.op)
     }
 
+    /// Returns whether effects were waiting for the archive when its log ended (A8).
+    #[must_use]
+    pub fn has_held_effects(&self) -> bool {
+        let end = self.chunks.last().map(|chunk| chunk.end);
+        let mut last = self.chunks.iter().rev().take_while(|chunk| Some(chunk.end) == end);
+        last.any(|chunk| chunk.holds_effects)
+    }
+
     /// Returns how far the log continues from `start`.
     pub(super) fn reach(&self, start: Point) -> Point {
         chain(&self.chunks, start).last().map_or(start, |chunk| chunk.end)

@@ -8,6 +8,7 @@ mod catalog;
 mod directory;
 mod error;
 mod keys;
+mod log_feed;
 mod log_reader;
 mod names;
 mod objects;
@@ -26,7 +27,7 @@ pub use names::{Base, Chunk, Line, Point};
 pub use objects::{Archive, Progress, REQUESTS};
 pub use proof::verify;
 pub use pruning::forget;
-pub use replay::{Restore, Scanner, scan};
+pub use replay::{Provenance, Restore, Scanner, scan};
 pub use store::{Listed, PAGE_OBJECTS, Store};
 pub use writer::{Report, Watch, Writer, WriterConfig, delay_of_effects};
 

@@ -174,7 +174,10 @@ impl Archive {
     }
 
     /// Returns each line with each incarnation that has written it.
-    pub(super) async fn marks(&self) -> Result<Vec<(Line, u64)>> {
+    ///
+    /// # Errors
+    /// The store fails.
+    pub async fn marks(&self) -> Result<Vec<(Line, u64)>> {
         self.parsed(MARKS, String::new(), |listed| Line::of_mark(&listed.name)).await
     }
 

@@ -5,13 +5,14 @@ use super::{
     blocking,
     catalog::{Catalog, Cut, nearest},
     error::{ArchiveError, Cause, Result},
+    log_feed,
     log_reader::LogReader,
     names::Base,
     objects::Archive,
 };
 use crate::{
     Commit, FileLog, ReplicaError, StateMachine, StorageError,
-    replica::founding::{Continuation, Founder, Source},
+    replica::founding::{Founder, Source},
     storage::owner_only,
     util::{random::entropy, tasks::Boxed},
 };
@@ -22,7 +23,7 @@ use std::{
     path::Path,
 };
 use tokio::sync::mpsc;
-use vsr_core::{ClusterId, Entry, OpNumber, Record, Remains, ReplicaId};
+use vsr_core::{ClusterId, Entry, Record, Remains, ReplicaId};
 
 /// Creates a group of one from an archive.
 #[derive(Clone, Copy)]
@@ -37,10 +38,21 @@ pub struct Restore<'a> {
     pub log: &'a FileLog,
     /// The only member.
     pub replica: ReplicaId,
-    /// Returns the new cluster id, which must differ from the original one.
+    /// Returns the new cluster id. With the original one, any old member that reaches the new group stops.
     pub cluster: &'a (dyn Fn(ClusterId) -> ClusterId + Sync),
     /// As in [`Config::actor_memory_bytes`](crate::Config::actor_memory_bytes).
     pub memory_bytes: u64,
+    /// With this, the new group records what has followed the cut. Without it, its state is exactly that of the cut.
+    pub provenance: Option<Provenance<'a>>,
+}
+
+/// What the catalog of a [`Restore`] does not say about its line.
+#[derive(Clone, Copy, Debug)]
+pub struct Provenance<'a> {
+    /// The archive's directory or URL.
+    pub location: &'a str,
+    /// Whether another group has written the archive since the line's end, and may have acted on the same data.
+    pub has_later_line: bool,
 }
 
 impl<'a> Restore<'a> {
@@ -71,15 +83,14 @@ impl<'a> Restore<'a> {
 
     async fn found(self, founder: Founder, log: FileLog) -> Result<Record, ReplicaError> {
         let (base, source) = self.download_base(log.directory()).await?;
-        let original = source.cluster();
-        let cluster = (self.cluster)(original);
-        assert_ne!(cluster, original, "the original group may still be running");
+        let cluster = (self.cluster)(source.cluster());
 
-        let (sender, batches) = mpsc::channel(1);
-        let source = source.continued_by(entries_until(self.cut, batches));
-        let reader = LogReader::new(self.archive, self.catalog, base.end, self.cut);
-        let (sent, founded) =
-            tokio::join!(send_log(reader, sender), founder.found(source, cluster, log));
+        let (sender, entries) = log_feed::channel(self.cut);
+        let source = source.continued_by(Box::new(entries));
+        let (sent, founded) = tokio::join!(
+            log_feed::send(self, base.end, sender),
+            founder.found(source, cluster, log)
+        );
         sent.map_err(for_a_person)?;
         founded
     }
@@ -141,40 +152,6 @@ impl std::fmt::Debug for Restore<'_> {
 
 fn for_a_person(error: ArchiveError) -> ReplicaError {
     StorageError::new(error.to_string()).for_a_person().into()
-}
-
-/// Sends the entries, and then `None`. A channel that closes without that has failed.
-async fn send_log(mut log: LogReader<'_>, sender: mpsc::Sender<Option<Vec<Entry>>>) -> Result<()> {
-    loop {
-        let entries = log.next().await?;
-        let is_last = entries.is_none();
-        // A receiver that has gone reports its own error.
-        if sender.send(entries).await.is_err() || is_last {
-            return Ok(());
-        }
-    }
-}
-
-/// Returns the receiving end of [`send_log`], which blocks.
-fn entries_until(cut: Cut, mut batches: mpsc::Receiver<Option<Vec<Entry>>>) -> Continuation {
-    let mut batch = Vec::new().into_iter();
-    Box::new(move || {
-        loop {
-            if let Some(entry) = batch.next() {
-                return Ok(last_included(&entry, cut).map(|through| (entry, through)));
-            }
-            match batches.blocking_recv() {
-                Some(Some(entries)) => batch = entries.into_iter(),
-                Some(None) => return Ok(None),
-                None => return Err(StorageError::new("the archive's log has broken off")),
-            }
-        }
-    })
-}
-
-fn last_included(entry: &Entry, cut: Cut) -> Option<OpNumber> {
-    let is_included = |index: &usize| cut.includes(entry.op(*index).0, entry.timestamp(*index));
-    (0..entry.len()).rfind(is_included).map(|index| entry.op(index))
 }
 
 /// Follows an archive of results without a state machine. Its methods may block.

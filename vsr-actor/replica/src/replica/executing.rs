@@ -119,6 +119,7 @@ impl Executing {
             self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
 
         let budget = ExecutionBudget {
+            is_restoring: false,
             holds_deliveries: self.holds_deliveries,
             began: None,
             is_stepwise: self.guard.culprits.is_stepwise(),

@@ -52,6 +52,13 @@ impl Commit {
         Self::at(item.op, work.view(), item.timestamp, item.origin).in_version(work.version())
     }
 
+    /// Describes an operation that a restore makes up, and that no log has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unlogged(op: OpNumber, timestamp: u64) -> Self {
+        Self::at(op, ViewNumber(0), timestamp, Origin::Tick)
+    }
+
     #[inline]
     fn at(op: OpNumber, view: ViewNumber, timestamp: u64, origin: Origin) -> Self {
         let request = match origin {

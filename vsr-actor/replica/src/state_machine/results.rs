@@ -28,6 +28,8 @@ pub struct ResultHooks<M: StateMachine> {
     pub guarded: Option<fn(&mut M) -> &mut dyn Guarded>,
     /// Reports the active version, for reads that come before the next operation.
     pub enter_version: fn(&mut M, u32),
+    /// Starts reading what has followed a restored state, unless that state cannot record it.
+    pub sequel: fn(&M) -> Option<Box<dyn Sequel>>,
 }
 
 /// Applies a committed result.
@@ -47,6 +49,31 @@ pub trait Executor: Send {
         committed: Lent,
         budget: &ExecutionBudget,
     ) -> Result<(), ReadError>;
+}
+
+/// Reads the results that a restore leaves out, and turns what they show into the first results of the new group.
+pub trait Sequel: Send {
+    /// Takes the next operation behind the cut.
+    fn follow(&mut self, commit: &Commit, operation: &[u8]) -> Result<(), String>;
+    /// Comes after the last of them. `cut_op` is the last operation that is restored.
+    fn finish(&mut self, cut_op: u64, horizon: Horizon);
+    /// Returns the next result to apply, or `None` after the last.
+    fn next_result(&mut self, committed: Lent) -> Result<Option<(Commit, &[u8])>, String>;
+}
+
+/// How much an archive knows about the time after a cut.
+#[derive(Clone, Debug)]
+pub struct Horizon {
+    /// The archive and its line, as an operator names them.
+    pub archive: String,
+    pub line: String,
+    /// The last operation that was read, and its time.
+    pub end_op: u64,
+    pub end_time: u64,
+    /// Whether the archive has nothing later, neither behind a gap nor in another line.
+    pub is_last: bool,
+    /// Whether effects were waiting for the archive at its end (rule A8).
+    pub has_held_effects: bool,
 }
 
 /// A state machine that runs the application's code only through a guard. None of its methods blocks.
@@ -109,6 +136,8 @@ impl<R> Applied<R> {
 #[derive(Default)]
 pub struct ExecutionBudget {
     pub holds_deliveries: bool,
+    /// Whether the results are those of a [`Sequel`], whose messages cannot wait.
+    pub is_restoring: bool,
     /// `None` where behaviour must not depend on the speed of the machine.
     pub(crate) began: Option<Instant>,
     /// See `Culprits::is_stepwise`.

@@ -10,6 +10,7 @@ mod json;
 pub(crate) mod monitor;
 mod plain;
 mod protocol;
+mod recovery;
 mod route;
 mod send;
 mod table;
@@ -36,7 +37,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// Creates a server for the [actor types](vsr_actor::actors) `T`. The primary runs `effects`, and the
     /// client port serves [`ActorSystem::remote`].
     ///
-    /// The binary also gets the commands `actors`, `dead-letters`, `effects` and, if `T` has any, `workflows`. They use
+    /// The binary also gets the commands `actors`, `dead-letters`, `effects`, `recovery` and, if `T` has any, `workflows`. They use
     /// the [route](Self::route) `/actors`. The metrics and the live page show the actors and their pending work.
     /// A graceful shutdown first lets the attempts in flight [finish](Effects::shutdown_timeout).
     ///
@@ -90,6 +91,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             .command("actors", commands::actors)
             .command("dead-letters", commands::dead_letters)
             .command("effects", commands::effects)
+            .command("recovery", recovery::command)
     }
 
     /// Like [`with_actors`](Self::with_actors), for effects that need settings, such as the URL of a receiver.

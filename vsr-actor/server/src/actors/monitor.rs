@@ -13,8 +13,8 @@ const PAUSED: &str = "There are more than dead_letters_max dead letters of a typ
     message is delivered and no timer fires for the actors of that type that have many. Check `dead-letters list`, \
     then retry or discard them.";
 
-const SAGAS_HELD: &str = "All sagas are held after the restore or the force, also new ones. Redeliver the lost webhooks, run \
-    `workflows question` for each workflow that a provider has heard from, and then `workflows release`.";
+const SAGAS_HELD: &str = "All sagas are held after the restore or the force, also new ones. `recovery` says what to do \
+    before `recovery continue` or `workflows release` ends that.";
 
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {

@@ -30,7 +30,7 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The phase of the process.
 #[derive(Clone, Debug)]
 pub(crate) enum Phase {
-    /// No member has answered at the addresses of `--join` yet, for this reason.
+    /// The server waits for its group, its peers or its archive, for this reason.
     Joining(String),
     /// The directory is being read.
     Starting,
@@ -44,7 +44,9 @@ pub(crate) enum Phase {
 pub(crate) struct ProcessState {
     program: Program,
     /// What `/readyz` adds while the replica waits to be admitted.
-    admission: Option<String>,
+    admission: Mutex<Vec<String>>,
+    /// Why the restore that this server has begun is not complete.
+    unfinished_restore: Mutex<Option<String>>,
     pub(super) id: ReplicaId,
     cluster: ClusterId,
     peers: Vec<Peer>,
@@ -61,9 +63,11 @@ pub(crate) struct ProcessState {
 
 impl ProcessState {
     pub(crate) fn new(program: &Program, options: &Options, tcp: Option<Arc<Tcp>>) -> Self {
+        let admission = options.auto_replace.then(|| program.message(&options.admission()));
         Self {
             program: program.clone(),
-            admission: options.auto_replace.then(|| program.message(&options.admission())),
+            admission: Mutex::new(Vec::from_iter(admission)),
+            unfinished_restore: Mutex::default(),
             id: options.id,
             cluster: options.config.cluster,
             peers: options.peers.clone(),
@@ -79,6 +83,14 @@ impl ProcessState {
 
     pub(crate) fn enter(&self, phase: Phase) {
         *self.phase.lock() = phase;
+    }
+
+    pub(crate) fn add_to_admission(&self, advice: &str) {
+        self.admission.lock().push(self.program.message(advice));
+    }
+
+    pub(crate) fn show_unfinished_restore(&self, reason: Option<String>) {
+        *self.unfinished_restore.lock() = reason;
     }
 
     pub(crate) fn show_archive(&self, watch: Watch) {
@@ -118,6 +130,10 @@ impl ProcessState {
             Phase::Stopping(_) => return Err("stopping".into()),
             Phase::Running(replica) => replica,
         };
+        if let Some(reason) = self.unfinished_restore.lock().clone() {
+            return Err(format!("restoring: {reason}"));
+        }
+
         // Wait for the replica's task first: if it does not respond it cannot serve, and if it does, its
         // status is current.
         timeout(DUMP_TIMEOUT, replica.dump()).await.map_err(|_| "busy".to_owned())?.ok();
@@ -127,7 +143,7 @@ impl ProcessState {
                 details.extend(refusals(tcp).into_iter().map(|(_, refusal)| refusal));
             }
             if let NotReady::Protocol(Unready::Outside) = reason {
-                details.extend(self.admission.clone());
+                details.extend(self.admission.lock().clone());
             }
             details
                 .into_iter()

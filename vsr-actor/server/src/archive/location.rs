@@ -7,7 +7,7 @@ use std::{
     path::{Component, Path, PathBuf},
     sync::Arc,
 };
-use vsr_actor::archive::{DirectoryStore, Store};
+use vsr_actor::archive::{DirectoryStore, Line, Store};
 
 const SCHEMES: [&str; 3] = ["s3", "gs", "az"];
 
@@ -59,6 +59,11 @@ impl Location {
             Self::Directory(path) => Ok(Arc::new(DirectoryStore::new(resolved(path)))),
             Self::Bucket(url) => buckets::open(url),
         }
+    }
+
+    /// Returns the path with which `--restore-from` names one line.
+    pub(crate) fn of_line(&self, line: Line) -> String {
+        format!("{}/{line}", self.to_string().trim_end_matches('/'))
     }
 
     pub(crate) fn is_inside(&self, directory: &Path) -> bool {

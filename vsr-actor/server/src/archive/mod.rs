@@ -14,7 +14,8 @@ mod writing;
 pub(crate) use commands::archive;
 pub(crate) use location::{Location, is_archive};
 pub(crate) use meter::Meter;
-pub(crate) use source::{LineChoice, Opened, Source, quoted};
+pub(crate) use source::{LineChoice, Opened, RestoreOptions, Source, quoted};
+pub(crate) use summary::describe as describe_line;
 pub(crate) use writing::{ArchiveOptions, WriterThread};
 
 #[cfg(not(feature = "buckets"))]

@@ -6,7 +6,7 @@ use crate::{
     settings::{ArchiveSettings, OptionsError, load_alone},
 };
 use std::{error::Error, path::PathBuf};
-use vsr_actor::archive::{Archive, Catalog, Line};
+use vsr_actor::archive::{Archive, Catalog, Cut, Keys, Line};
 
 /// The flags that say where a command finds the keys.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
@@ -26,6 +26,15 @@ pub(crate) struct LineChoice {
     /// Which group's part of the archive to read, if it has several. Each restore or force begins a new line.
     #[arg(long, value_name = "LINE")]
     pub(super) line: Option<Line>,
+}
+
+/// The validated settings with which servers restore their group.
+#[derive(Clone, Debug)]
+pub(crate) struct RestoreOptions {
+    /// An archive, a line in one, or a backup.
+    pub(crate) from: PathBuf,
+    pub(crate) until: Option<Cut>,
+    pub(crate) keys: Keys,
 }
 
 /// An archive that has at least one line.
@@ -95,6 +104,19 @@ impl Opened {
         }
         catalogs.sort_by_key(|catalog| catalog.end().map(|end| end.time));
         Ok(catalogs)
+    }
+
+    /// Returns whether another group has written the archive after the end of this line.
+    pub(crate) async fn has_line_after(&self, catalog: &Catalog) -> Result<bool, Box<dyn Error>> {
+        let end_time = |catalog: &Catalog| catalog.end().map(|end| end.time);
+        for line in self.lines.iter().filter(|line| **line != catalog.line) {
+            if end_time(&Catalog::read_around(&self.archive, *line, None).await?)
+                > end_time(catalog)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Lists the line that was given, or the only one that can be restored. The latest may be a rehearsal's.

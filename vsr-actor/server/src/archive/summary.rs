@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use vsr_actor::archive::{Catalog, KeyId, Point};
 
 /// Returns a heading, and an indented row for each fact.
-pub(super) fn describe(catalog: &Catalog) -> String {
+pub(crate) fn describe(catalog: &Catalog) -> String {
     let mut rows = ranges(catalog);
     rows.extend(catalog.end().map(|end| ("last change", with_age(end.time))));
     rows.push(("last proof", catalog.proved_at.map_or_else(|| "none".into(), with_age)));

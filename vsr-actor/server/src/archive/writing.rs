@@ -1,5 +1,6 @@
 //! Runs the writer of a replica's archive.
 
+use super::Location;
 use crate::replica::BoxFuture;
 use std::{convert::Infallible, io, thread, time::Duration};
 use tokio::{runtime, sync::oneshot};
@@ -12,6 +13,7 @@ use vsr_actor::{
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveOptions {
     pub(crate) archive: Archive,
+    pub(crate) location: Location,
     pub(crate) keep: Duration,
     pub(crate) holds_effects: bool,
 }

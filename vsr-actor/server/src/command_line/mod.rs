@@ -322,6 +322,8 @@ async fn verify(app: Arc<App>, VerifyCommand { file }: VerifyCommand) -> Outcome
 }
 
 /// Creates a new group of one replica from an archive or a backup. The original group is not affected.
+///
+/// To restore a whole group in one step, start its servers with --restore-from instead.
 #[derive(Args)]
 struct RestoreCommand {
     #[command(flatten)]

@@ -9,7 +9,7 @@ use crate::{
 use std::{error::Error, fmt, path::Path};
 use vsr_actor::{
     ErrorChain, FileLog, ReplicaError, ReplicaId,
-    archive::{Catalog, Cut, Restore},
+    archive::{Catalog, Cut, Provenance, Restore},
     vsr_core::{ClusterId, Record},
 };
 
@@ -21,6 +21,9 @@ pub(crate) struct ArchiveRestore {
     /// 2027-01-04T14:02:00Z. Default: the end of the archive.
     #[arg(long, value_name = "TIME|OP", value_parser = parse_cut)]
     until: Option<Cut>,
+    /// Leaves out the record of what has followed, so that tests can compare the result with a backup.
+    #[arg(long, hide = true)]
+    exactly: bool,
     #[command(flatten)]
     line: LineChoice,
     #[command(flatten)]
@@ -32,6 +35,8 @@ pub(super) struct Prepared {
     opened: Opened,
     catalog: Catalog,
     cut: Cut,
+    is_exact: bool,
+    has_later_line: bool,
     /// The flags with which another command finds the keys.
     source_flags: String,
 }
@@ -47,7 +52,8 @@ impl ArchiveRestore {
         let opened = self.source.open(Some(from.into()), &app.program).await.map_err(offline)?;
         let catalog = opened.catalog(self.line).await.map_err(offline)?;
         let cut = catalog.resolve(self.until).map_err(|error| offline(error.into()))?;
-        Ok(Prepared { opened, catalog, cut, source_flags })
+        let has_later_line = opened.has_line_after(&catalog).await.map_err(offline)?;
+        Ok(Prepared { opened, catalog, cut, is_exact: self.exactly, has_later_line, source_flags })
     }
 }
 
@@ -64,6 +70,8 @@ impl Prepared {
         replica: ReplicaId,
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, OfflineError> {
+        let location = &self.opened.location.to_string();
+        let provenance = Provenance { location, has_later_line: self.has_later_line };
         let restore = Restore {
             archive: &self.opened.archive,
             catalog: &self.catalog,
@@ -72,6 +80,7 @@ impl Prepared {
             replica,
             cluster,
             memory_bytes: restore_memory_budget(&app.config),
+            provenance: (!self.is_exact).then_some(provenance),
         };
         app.machine.restore_archive(restore).await.map_err(|error| match error {
             // Such an error is about the archive, and says so itself.
@@ -84,7 +93,7 @@ impl Prepared {
 
     /// Says how to find the effects that the new group does not know.
     pub(super) fn advice_on_effects(&self) -> String {
-        let Self { opened, catalog, cut, source_flags } = self;
+        let Self { opened, catalog, cut, source_flags, .. } = self;
         let after = match cut {
             Cut::Op(op) => op.to_string(),
             Cut::Time(_) => cut.to_string(),

@@ -6,13 +6,9 @@ use crate::{
     backup::{input_path, is_stream},
     machine::App,
     progress,
-    settings::{Peer, cluster_of},
+    settings::{Peer, cluster_of, random_cluster_for},
 };
-use std::{
-    hash::{BuildHasher as _, RandomState},
-    path::Path,
-    slice,
-};
+use std::{iter, path::Path, slice};
 use vsr_actor::{
     FileLog,
     vsr_core::{ClusterId, Record},
@@ -99,8 +95,6 @@ fn is_unrelated_directory(path: &Path) -> bool {
 struct NewGroup<'a> {
     log: FileLog,
     peer: &'a Peer,
-    /// The cluster id that needs no flag.
-    usual_cluster: ClusterId,
 }
 
 impl<'a> NewGroup<'a> {
@@ -109,7 +103,7 @@ impl<'a> NewGroup<'a> {
         if log.record()?.is_some() {
             return Err(OfflineError::InUse { path: data.into() });
         }
-        Ok(Self { log, peer, usual_cluster: cluster_of(slice::from_ref(peer)) })
+        Ok(Self { log, peer })
     }
 
     fn announcement(&self, source: &dyn std::fmt::Display) -> String {
@@ -120,27 +114,23 @@ impl<'a> NewGroup<'a> {
         )
     }
 
-    /// The original group may still be running, so the new one needs a different cluster id.
+    /// The original group may still be running, and so may another copy of it, so the cluster id is a new one.
     fn cluster(&self, original: ClusterId) -> ClusterId {
-        if original == self.usual_cluster {
-            ClusterId(RandomState::new().hash_one(original.0) >> 1)
-        } else {
-            self.usual_cluster
-        }
+        let usual = cluster_of(slice::from_ref(self.peer));
+        let mut drawn = iter::repeat_with(|| random_cluster_for(usual));
+        drawn.find(|cluster| *cluster != original).expect("the draws do not end")
     }
 
     fn next_steps(&self, app: &App, record: &Record) -> String {
-        let Self { log, peer, usual_cluster } = self;
+        let Self { log, peer } = self;
         let cluster = record.cluster;
         let history = with_history(record);
         let end = super::inspect::end_of_data(log);
         let join = app.program.message("--join");
 
-        let mut flags =
-            format!("--id {} --peer {peer} --data '{}'", peer.id.0, log.directory().display());
-        if cluster != *usual_cluster {
-            flags += &format!(" --cluster-id {}", cluster.0);
-        }
+        let data = log.directory().display();
+        let flags =
+            format!("--id {} --peer {peer} --data '{data}' --cluster-id {}", peer.id.0, cluster.0);
         let start = app.program.serve_line(&flags);
 
         app.program.after_new_group(format!(

@@ -1,10 +1,10 @@
 //! Compares the directory with the settings before the replica starts, so that an error can name the setting
 //! to change.
 
-use super::{DirectoryError, ServeError};
+use super::{DirectoryError, ServeError, restoring};
 use crate::{
     Program,
-    settings::{Options, Peer, cluster_of, paths},
+    settings::{Options, Peer, cluster_of, is_cluster_for, paths},
 };
 use std::slice;
 use tracing::warn;
@@ -14,19 +14,34 @@ use vsr_actor::{
 };
 
 /// Returns the record of the directory, if the replica may start on it with these members.
-pub(super) fn check(program: &Program, options: &Options) -> Result<Option<Record>, ServeError> {
-    let (log, path) = (FileLog::new(&options.data), options.data.clone());
+pub(super) fn check(
+    program: &Program,
+    options: &mut Options,
+) -> Result<Option<Record>, ServeError> {
+    let path = options.data.clone();
+    let log = FileLog::new(&path);
     paths::check_data(&path, &log)?;
+
     let record = log.record().map_err(ReplicaError::from)?;
-    if record.is_none() && log.is_interrupted() {
+    if record.is_none() && log.is_interrupted() && !restoring::is_founder(options) {
         return Err(DirectoryError::UnfinishedRestore { path }.into());
     }
+
+    let has_way_in = !options.join.is_empty() || options.auto_replace || options.restore.is_some();
     match record.as_ref().and_then(|record| Some((record, record.membership.as_ref()?))) {
-        None if options.no_new_group && options.join.is_empty() && !options.auto_replace => {
+        None if options.no_new_group && !has_way_in => {
             return Err(DirectoryError::NoGroup { path, id: options.id.0 }.into());
         }
         Some((record, membership)) if record.replica == options.id => {
-            check_members(program, options, record, membership)?
+            if membership.history().is_some()
+                && is_cluster_for(record.cluster, options.config.cluster)
+            {
+                options.config.cluster = record.cluster;
+            }
+            // The founder of a restore is the only member for a while.
+            if !restoring::is_unfinished(&path) {
+                check_members(program, options, record, membership)?
+            }
         }
         // The replica itself refuses the directory of another one.
         _ => {}

@@ -155,7 +155,8 @@ pub enum DirectoryError {
     /// The replica would found a group, and `--no-new-group` forbids that.
     #[error(
         "{} holds no group, and --no-new-group forbids founding one. If the volume is not mounted, mount it. If the disk was lost, start with \
-         --join and --listen instead of --peer, and run `members replace {id} {id}` at the primary. To found a new group, start once without the setting",
+         --join and --listen instead of --peer, and run `members replace {id} {id}` at the primary, or `members add` if the replica is no member. If all \
+         disks were lost, start all servers with --restore-from. To found a new group, start once without the setting",
         path.display()
     )]
     NoGroup {
@@ -210,6 +211,13 @@ pub enum DirectoryError {
         path: PathBuf,
         /// The flags with which it starts.
         flags: String,
+    },
+    /// The server would restore the wrong data, or found an empty group over its archive.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Refused {
+        /// The cause, and the next step.
+        reason: String,
     },
 }
 

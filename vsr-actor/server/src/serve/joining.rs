@@ -1,23 +1,18 @@
 //! Discovers the cluster id and the id of the member at an address of `--join`.
 
-use super::ServeError;
+use super::{ServeError, waiting::Waiting};
 use crate::{
-    admin::{Admin, Phase, ProcessState},
-    live::{Live, journal::Journal},
     machine::App,
     settings::{Options, Peer},
 };
-use std::{collections::HashMap, io, sync::Arc, time::Duration};
-use tokio::{net::TcpListener, time::sleep};
+use std::{collections::HashMap, sync::Arc};
+use tokio::net::TcpListener;
 use tracing::warn;
 use vsr_actor::{
     identify_for,
     observe::prometheus::Metrics,
     vsr_core::{ClusterId, Record},
 };
-
-/// The pause between two rounds through the addresses.
-const RETRY: Duration = Duration::from_secs(1);
 
 /// Completes the options. A replica that has been a member finds its group in its record. Any other waits
 /// until a member answers, and serves probes on `admin` meanwhile.
@@ -35,39 +30,17 @@ pub(super) async fn find_group(
         options.peers.extend(others.filter_map(place));
         return Ok(());
     }
-    let failed = |error| ServeError::Listen {
-        address: options.admin.clone(),
-        whom: "admin requests",
-        flag: "admin",
-        error,
-    };
-    let listener = duplicate(admin).map_err(failed)?;
-    let state = Arc::new(ProcessState::new(&app.program, options, None));
-    state.enter(Phase::Joining(format!("asking {}", options.join.join(", "))));
-    let site = Admin::new(
-        app.clone(),
-        options,
-        state.clone(),
-        Live::new(app.program.clone(), Journal::default(), None, None),
-        metrics,
-    );
-    let (cluster, member) = tokio::select! {
-        found = wait_for_member(options, &state) => found,
-        () = site.serve(listener) => unreachable!("the admin port is served until it is dropped"),
-    };
+
+    let waiting = Waiting::new(app, options);
+    waiting.show(format!("asking {}", options.join.join(", ")));
+    let search = async { Ok(wait_for_member(options, &waiting).await) };
+    let (cluster, member) = waiting.during((app, options), admin, metrics, search).await?;
     options.config.cluster = cluster;
     options.peers.push(member);
     Ok(())
 }
 
-/// A second handle to the socket, so that the port stays open when the replica takes it over.
-fn duplicate(listener: &TcpListener) -> io::Result<TcpListener> {
-    let socket = socket2::SockRef::from(listener).try_clone()?;
-    socket.set_nonblocking(true)?;
-    TcpListener::from_std(socket.into())
-}
-
-async fn wait_for_member(options: &Options, state: &ProcessState) -> (ClusterId, Peer) {
+async fn wait_for_member(options: &Options, waiting: &Waiting) -> (ClusterId, Peer) {
     let mut logged = HashMap::new();
     loop {
         let mut failures = Vec::new();
@@ -83,7 +56,7 @@ async fn wait_for_member(options: &Options, state: &ProcessState) -> (ClusterId,
             }
         }
         let reasons: Vec<_> = failures.iter().map(|(_, reason)| reason.as_str()).collect();
-        state.enter(Phase::Joining(reasons.join("; ")));
+        waiting.show(reasons.join("; "));
         // An address that fails is worth a warning only if no other one answers.
         for (address, reason) in failures {
             if logged.get(address) != Some(&reason) {
@@ -91,6 +64,6 @@ async fn wait_for_member(options: &Options, state: &ProcessState) -> (ClusterId,
                 logged.insert(address, reason);
             }
         }
-        sleep(RETRY).await;
+        waiting.pause().await;
     }
 }

@@ -19,21 +19,30 @@ pub(super) fn path(data: &Path) -> PathBuf {
 }
 
 pub(super) fn exists(data: &Path) -> Result<bool, ReplicaError> {
-    path(data).try_exists().map_err(|error| failed("read", data, &error))
+    path(data).try_exists().map_err(|error| failed("read", &path(data), &error))
 }
 
-/// Creates the file durably. Only its name counts, so a torn write does no harm.
+/// Only its name counts, so a torn write does no harm.
 pub(super) fn write(data: &Path) -> Result<(), ReplicaError> {
-    let write = || {
-        let mut file = File::create(path(data))?;
-        file.write_all(TEXT.as_bytes())?;
-        file.sync_all()?;
-        // Other systems cannot open a directory for an fsync.
-        if cfg!(unix) { File::open(data)?.sync_all() } else { Ok(()) }
-    };
-    write().map_err(|error| failed("write", data, &error))
+    write_durably(&path(data), TEXT)
 }
 
-fn failed(verb: &str, data: &Path, error: &io::Error) -> ReplicaError {
-    StorageError::new(format!("cannot {verb} {}: {error}", path(data).display())).into()
+pub(super) fn write_durably(path: &Path, text: &str) -> Result<(), ReplicaError> {
+    let write = || {
+        let mut file = File::create(path)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+
+        // Other systems cannot open a directory for an fsync.
+        let absolute = std::path::absolute(path)?;
+        match absolute.parent().filter(|_| cfg!(unix)) {
+            Some(directory) => File::open(directory)?.sync_all(),
+            None => Ok(()),
+        }
+    };
+    write().map_err(|error| failed("write", path, &error))
+}
+
+pub(super) fn failed(verb: &str, path: &Path, error: &io::Error) -> ReplicaError {
+    StorageError::new(format!("cannot {verb} {}: {error}", path.display())).into()
 }

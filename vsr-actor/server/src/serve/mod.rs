@@ -3,12 +3,16 @@
 mod auto_replace;
 pub(crate) mod beside;
 mod directory;
+mod entry;
 mod error;
+mod founding;
 pub(crate) mod hosted;
 mod joining;
 mod marker;
 mod preferred;
+mod restoring;
 mod running;
+mod waiting;
 
 pub(crate) use error::WRONG_SETTINGS;
 pub use error::{DirectoryError, NEEDS_A_PERSON, ServeError};
@@ -26,6 +30,7 @@ use crate::{
     settings::{GatewaySettings, Options, secrets},
     sockets,
 };
+use entry::{Entry, Ports};
 use std::{collections::HashMap, future::pending, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     net::TcpListener,
@@ -33,7 +38,7 @@ use tokio::{
     task::JoinSet,
     time::{interval, sleep},
 };
-use tracing::warn;
+use tracing::{info, warn};
 use vsr_actor::{
     ClientListener, ClientSecurity, DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError,
     Tcp, observe::prometheus::Metrics,
@@ -59,13 +64,15 @@ async fn start_process(
     metrics: Option<Metrics>,
 ) -> Result<Process, ServeError> {
     secrets::check(&options.data, options.peer_security.as_ref())?;
-    let record = directory::check(&app.program, &options)?;
+    let record = directory::check(&app.program, &mut options)?;
     let (admin, admin_at) = listen(&options.admin, "admin requests", "admin").await?;
     if !options.join.is_empty() {
         joining::find_group(&app, &mut options, record.as_ref(), &admin, metrics.clone()).await?;
     }
     directory::check_cluster(&options, record.as_ref())?;
     let (peers, peers_at) = listen(&options.listen, "the other replicas", "listen").await?;
+    let ports = Ports { admin: &admin, peers: &peers };
+    let entry = entry::find(&app, &options, record.as_ref(), ports, metrics.clone()).await?;
     let clients = match &options.clients {
         Some(address) => Some(listen(address, "remote clients", "clients").await?),
         None => None,
@@ -105,23 +112,23 @@ async fn start_process(
     background.spawn(log_refusals(tcp.clone()));
     let launcher =
         Launcher { app: &app, options: &options, tcp: &tcp, state: &state, live, journal };
-    let (roster, archive) =
-        launcher.start(record.is_some_and(|record| record.membership.is_some())).await?;
+    let is_restoring = restoring::is_unfinished(&options.data);
+    state
+        .show_unfinished_restore(is_restoring.then(|| "the other servers have yet to join".into()));
+    let (roster, archive) = launcher.start(entry).await?;
     let clients = clients
         .map(|(listener, _)| serve_clients(&app, &options, &roster.replica, listener))
         .transpose()?;
     if options.lead {
         background.spawn(preferred::lead_when_ready(roster.replica.clone()));
     }
-    if options.auto_replace {
-        let (program, config) = (app.program.clone(), options.config.clone());
-        background.spawn(auto_replace::admit_replacements(
-            program,
-            roster.clone(),
-            tcp.clone(),
-            config,
-        ));
-    }
+    background.spawn(admit_members(
+        app.clone(),
+        options.clone(),
+        roster.clone(),
+        tcp.clone(),
+        state.clone(),
+    ));
     let ((report, task_failure), replica) = (watch::channel(None), roster.replica.clone());
     let (stop_effects, stop) = watch::channel(false);
     background.spawn(async move {
@@ -146,6 +153,22 @@ async fn start_process(
         task_failure,
         background,
     })
+}
+
+/// Admits the other servers of a restore, and from then on the replacements of members.
+async fn admit_members(
+    app: Arc<App>,
+    options: Options,
+    roster: Roster,
+    tcp: Arc<Tcp>,
+    state: Arc<ProcessState>,
+) {
+    if restoring::is_unfinished(&options.data) {
+        restoring::admission::admit_peers(&app, &options, &roster, &state).await;
+    }
+    if options.auto_replace {
+        auto_replace::admit_replacements(app.program.clone(), roster, tcp, options.config).await;
+    }
 }
 
 const NO_ADMIN_TOKEN: &str = "the admin port has no token, so a proxy in front of it opens all data and commands to \
@@ -224,7 +247,7 @@ struct Launcher<'a> {
 }
 
 impl Launcher<'_> {
-    async fn start(&self, has_group: bool) -> Result<(Roster, Option<WriterThread>), ServeError> {
+    async fn start(&self, entry: Entry) -> Result<(Roster, Option<WriterThread>), ServeError> {
         let options = self.options;
         let members: Vec<_> = options.peers.iter().map(|peer| peer.id).collect();
         let others: Vec<_> = members.iter().copied().filter(|id| *id != options.id).collect();
@@ -232,6 +255,13 @@ impl Launcher<'_> {
         if !options.join.is_empty() && !others.is_empty() {
             return self.launch(Start::Join(others)).await;
         }
+        match &entry {
+            Entry::Joiner => return self.join_restored_group(others).await,
+            Entry::Orphan(ways_forward) => self.state.add_to_admission(ways_forward),
+            Entry::Member | Entry::Unknown => {}
+        }
+
+        let has_group = entry == Entry::Member;
         let knows_group = !has_group && marker::exists(&options.data)?;
         if !knows_group && (has_group || !options.auto_replace) {
             return self.launch(Start::Found(members)).await;
@@ -246,7 +276,7 @@ impl Launcher<'_> {
                  give up the data of that group, stop the replica and delete {}",
                 marker.display()
             );
-        } else if !options.no_new_group {
+        } else if !options.no_new_group && entry == Entry::Unknown {
             let (roster, archive) = self.launch(Start::Found(members)).await?;
             if !auto_replace::finds_group(&roster.replica).await {
                 return Ok((roster, archive));
@@ -267,6 +297,21 @@ impl Launcher<'_> {
         warn!(
             "the directory holds no group, so this replica asks the others to admit it: {admission}"
         );
+        self.launch(Start::Join(others)).await
+    }
+
+    async fn join_restored_group(
+        &self,
+        others: Vec<ReplicaId>,
+    ) -> Result<(Roster, Option<WriterThread>), ServeError> {
+        let id = self.options.id.0;
+        let advice = format!(
+            "another server has data, so this one restores nothing, and asks to join it. If that server has just \
+             restored the group, it admits this one. Otherwise this one needs --auto-replace or `members replace {id} {id}`. \
+             To restore instead, stop all servers, and empty all their data directories"
+        );
+        info!("{}", self.app.program.message(&advice));
+        self.state.add_to_admission(&advice);
         self.launch(Start::Join(others)).await
     }
 

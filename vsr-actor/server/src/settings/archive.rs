@@ -1,9 +1,9 @@
 //! The settings of the archive.
 
 use super::{Layer, Options, OptionsError, loading::flags, paths};
-use crate::archive::{ArchiveOptions, Location};
+use crate::archive::{ArchiveOptions, Location, RestoreOptions, moment::parse_cut};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, de::Error as _};
 use std::{
     fs::File,
     io::{self, Read as _},
@@ -52,14 +52,38 @@ pub struct ArchiveSettings {
     /// While the archive is down, effects wait, and calls continue.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub archive_before_effects: Option<bool>,
+
+    /// Restores the group from this archive or backup file, if none of its servers has data. Give it to all of them.
+    /// A server with data ignores it. If the archive has several lines, add one to its path, as in ARCHIVE/LINE.
+    #[arg(long, value_name = "DIR|URL|FILE")]
+    pub restore_from: Option<PathBuf>,
+
+    /// The last operation that --restore-from takes from an archive: its number, or a time with a zone, such as
+    /// 2027-01-04T14:02:00Z. Default: the end of the archive.
+    #[arg(long, value_name = "TIME|OP")]
+    #[serde(deserialize_with = "moment")]
+    pub restore_until: Option<String>,
+}
+
+/// TOML has types of its own for a number and for a time.
+fn moment<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    match toml::Value::deserialize(from)? {
+        toml::Value::String(text) => Ok(Some(text)),
+        toml::Value::Integer(op) => Ok(Some(op.to_string())),
+        toml::Value::Datetime(time) => Ok(Some(time.to_string())),
+        _ => Err(D::Error::custom("give a time with a zone, or the number of an operation")),
+    }
 }
 
 impl ArchiveSettings {
-    /// Makes the replica of `options` write the archive, if one is given. It reads the keys, and makes no request.
+    /// Makes the replica of `options` write the archive, and restore its group, if those are given. It reads the keys,
+    /// and makes no request.
     ///
     /// # Errors
     /// Fails if a setting is invalid or lacks `archive`, or if the keys cannot be read.
     pub fn apply(self, options: &mut Options) -> Result<(), OptionsError> {
+        options.restore = self.restore(options)?;
+
         let Some((location, archive)) = self.open()? else { return self.refuse_rest() };
         if location.is_inside(&options.data) {
             return Err(refused(format!(
@@ -77,14 +101,37 @@ impl ArchiveSettings {
         }
 
         let holds_effects = self.archive_before_effects == Some(true);
-        options.archive = Some(ArchiveOptions { archive, keep, holds_effects });
+        options.archive = Some(ArchiveOptions { archive, location, keep, holds_effects });
         Ok(())
+    }
+
+    fn restore(&self, options: &Options) -> Result<Option<RestoreOptions>, OptionsError> {
+        let until = self.restore_until.as_deref().map(parse_cut).transpose();
+        let until =
+            until.map_err(|reason| refused(format!("--restore-until is invalid: {reason}")))?;
+        let Some(from) = self.restore_from.clone() else {
+            return if until.is_some() {
+                Err(OptionsError::Missing { name: "restore-from" })
+            } else {
+                Ok(None)
+            };
+        };
+
+        Location::parse(&from)
+            .map_err(|reason| refused(format!("--restore-from is invalid: {reason}")))?;
+        let keys = self.keys()?;
+        // With --join, the operator says that the group exists.
+        Ok(options.join.is_empty().then_some(RestoreOptions { from, until, keys }))
+    }
+
+    fn keys(&self) -> Result<Keys, OptionsError> {
+        Ok(self.archive_key_file.as_deref().map(read_keys).transpose()?.unwrap_or_default())
     }
 
     /// An operator who gives one of the other settings believes that there is an archive.
     fn refuse_rest(&self) -> Result<(), OptionsError> {
         let is_expected = self.archive_keep.is_some()
-            || self.archive_key_file.is_some()
+            || self.archive_key_file.is_some() && self.restore_from.is_none()
             || self.archive_before_effects == Some(true);
         if is_expected { Err(OptionsError::Missing { name: "archive" }) } else { Ok(()) }
     }
@@ -97,9 +144,7 @@ impl ArchiveSettings {
         let Some(given) = &self.archive else { return Ok(None) };
         let location = Location::parse(given).map_err(refused)?;
         let store = location.open().map_err(refused)?;
-
-        let keys = self.archive_key_file.as_deref().map(read_keys).transpose()?;
-        Ok(Some((location, Archive::new(store, keys.unwrap_or_default()))))
+        Ok(Some((location, Archive::new(store, self.keys()?))))
     }
 
     /// Returns whether a `serve` with these flags can write an archive.
@@ -115,6 +160,8 @@ impl Layer for ArchiveSettings {
             archive_keep: self.archive_keep.or(lower.archive_keep),
             archive_key_file: self.archive_key_file.or(lower.archive_key_file),
             archive_before_effects: self.archive_before_effects.or(lower.archive_before_effects),
+            restore_from: self.restore_from.or(lower.restore_from),
+            restore_until: self.restore_until.or(lower.restore_until),
         }
     }
 }

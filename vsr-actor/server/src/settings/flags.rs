@@ -53,7 +53,7 @@ pub struct Settings {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
     /// Exits with code 78 instead of founding a group on an empty directory. Recommended once the
-    /// group exists: it stops a replica that has lost its disk from serving an empty state. With
+    /// group exists, unless it has an archive: it stops a replica that has lost its disk from serving an empty state. With
     /// --join or --auto-replace, such a replica asks to be admitted instead of exiting.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_new_group: Option<bool>,

@@ -29,8 +29,8 @@ pub use layer::Layer;
 pub(crate) use loading::load_alone;
 pub use loading::refuse_empty_variable;
 pub use options::Options;
-pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
+pub(crate) use peers::{cluster_of, is_cluster_for, random_cluster_for};
 pub(crate) use secret_file::SecretFile;
 pub use secrets::{parse_password, read_password};
 pub(crate) use upgrades::{

@@ -1,7 +1,12 @@
 //! Validates the settings of a replica, and fills in their defaults.
 
 use super::{OptionsError, Peer, SecretFile, Settings, StoredWhen, cluster_of, host_name, secrets};
-use crate::{archive::ArchiveOptions, auth::Password, sockets::check_address, tls::Tls};
+use crate::{
+    archive::{ArchiveOptions, RestoreOptions},
+    auth::Password,
+    sockets::check_address,
+    tls::Tls,
+};
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 use vsr_actor::{ClientSecurity, Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
 
@@ -53,6 +58,7 @@ pub struct Options {
     pub peer_security: Option<PeerSecurity>,
     pub(crate) secret_files: Vec<SecretFile>,
     pub(crate) archive: Option<ArchiveOptions>,
+    pub(crate) restore: Option<RestoreOptions>,
 }
 
 impl Settings {
@@ -139,6 +145,7 @@ impl Settings {
             peer_security,
             secret_files,
             archive: None,
+            restore: None,
             peers,
         })
     }
@@ -158,6 +165,11 @@ impl Options {
              waits. If {0} is not a member, use `members add`. If a majority is lost, use `force` on a survivor",
             self.id
         )
+    }
+
+    /// Returns the peers without this replica.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| peer.id != self.id)
     }
 
     /// Returns the configuration of the TCP transport.

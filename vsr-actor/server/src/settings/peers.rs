@@ -2,7 +2,11 @@
 
 use crate::sockets::check_address;
 use serde::Deserialize;
-use std::{fmt, str::FromStr};
+use std::{
+    fmt,
+    hash::{BuildHasher as _, RandomState},
+    str::FromStr,
+};
 use vsr_actor::{ReplicaId, vsr_core::ClusterId};
 
 /// A member of the group and its address, written as `0=127.0.0.1:7400`.
@@ -61,6 +65,20 @@ pub(crate) fn cluster_of(peers: &[Peer]) -> ClusterId {
     let mut sorted: Vec<_> = peers.iter().map(ToString::to_string).collect();
     sorted.sort_unstable();
     ClusterId(xxhash_rust::xxh3::xxh3_64(sorted.join("\n").as_bytes()) >> 32)
+}
+
+/// Returns a new cluster id for a restored group whose peers have the default id `usual`.
+///
+/// Its upper half is random, so that no two restores give the same one. Its lower half is `usual`, so that a server
+/// with those peers can tell that the directory is meant for it.
+pub(crate) fn random_cluster_for(usual: ClusterId) -> ClusterId {
+    let random = RandomState::new().hash_one(usual.0) >> 33;
+    ClusterId(random.max(1) << 32 | usual.0)
+}
+
+/// Returns whether [`random_cluster_for`] may have made `cluster` from `usual`.
+pub(crate) fn is_cluster_for(cluster: ClusterId, usual: ClusterId) -> bool {
+    cluster.0 & u64::from(u32::MAX) == usual.0
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use crate::{
     actors::{
         model::{ActorFormat, ActorId, Encoded, bugs::Bug, value::append},
         results::{Cursor, Header, Step},
-        state::{ResidentState, record::ActorRecord},
+        state::{ResidentState, history::begins_restored_group, record::ActorRecord},
     },
     encoding::results::ExecutionBudget,
     util::mix,
 };
+use smol_str::SmolStr;
 use std::time::Duration;
 use vsr_disk::ReadError;
 
@@ -61,6 +62,9 @@ impl<'a> Engine<'a> {
         }
         if let Some(time) = data_end {
             engine.note_data_end(time);
+            if begins_restored_group(distance) {
+                engine.note_resumption();
+            }
         }
         if may_begin_format {
             engine.begin_formats();
@@ -92,10 +96,23 @@ impl<'a> Engine<'a> {
     fn note_data_end(&mut self, time: u64) {
         let sagas = &self.fork.head.sagas;
         if sagas.restored_op == self.commit.op.0 {
-            let note = ActorId { type_name: sagas.note_of_data_end(time), key: Default::default() };
-            self.emit(&Step::Visited((&note).into()));
-            self.emit(&Step::FirstSaga);
+            self.note(sagas.note_of_data_end(time));
         }
+    }
+
+    /// Records that a restored group starts or ends a hold now, from which its idempotency keys age again.
+    #[cold]
+    pub(super) fn note_resumption(&mut self) {
+        let sagas = &self.fork.head.sagas;
+        if sagas.data_end().is_some() {
+            self.note(sagas.note_of_resumption(self.commit.timestamp));
+        }
+    }
+
+    fn note(&mut self, text: SmolStr) {
+        let note = ActorId { type_name: text, key: Default::default() };
+        self.emit(&Step::Visited((&note).into()));
+        self.emit(&Step::FirstSaga);
     }
 
     /// Records a step. Returns the count of a command, and 0 for any other step.

@@ -5,11 +5,8 @@ use crate::{
     actors::{
         handler::{failed::guarded, sites},
         model::{
-            ActorId, Encoded, Failure,
-            caller::Caller,
-            command::Idempotency,
-            limits::{check_idempotency_key, nanoseconds},
-            outputs::ReplySlot,
+            ActorId, Encoded, Failure, caller::Caller, command::Idempotency,
+            limits::check_idempotency_key, outputs::ReplySlot,
         },
         results::Step,
         state::idempotency::{Stored, late_failure, scoped},
@@ -31,7 +28,7 @@ impl Engine<'_> {
     ) -> Result<Option<(SmolStr, u64)>, Unanswered> {
         check_idempotency_key(key)?;
         let now = self.commit.timestamp;
-        let retention = nanoseconds(self.fork.head.limits.idempotency_retention);
+        let retention = self.fork.head.key_retention(now);
         let key = scoped(to, key);
         let compare = (self.fork.binary.find)(&to.type_name)?.compare;
 
@@ -82,7 +79,7 @@ impl Engine<'_> {
 
     fn check_room_for_key(&self, divisor: u64) -> Result<(), Failure> {
         let now = self.commit.timestamp;
-        let retention = nanoseconds(self.fork.head.limits.idempotency_retention);
+        let retention = self.fork.head.key_retention(now);
         let Committed { keys, below, is_on_disk, .. } = self.committed;
         let (limit, bytes_max) = if *is_on_disk {
             ("idempotency_disk_bytes_max", self.fork.head.disk_limits.idempotency_disk_bytes_max)

@@ -278,6 +278,14 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         },
         guarded: Some(|actors| actors),
         enter_version: |actors, version| actors.state.head.version = version,
+        #[cfg(feature = "archive")]
+        sequel: |actors| {
+            let sequel =
+                super::execution::Sequel::after(&actors.state, Self::BINARY, &actors.catalog)?;
+            Some(Box::new(sequel))
+        },
+        #[cfg(not(feature = "archive"))]
+        sequel: |_| None,
     });
 
     const ON_DISK: Option<fn(&mut Self) -> &mut dyn OnDisk> = Some(|actors| actors);

@@ -38,6 +38,8 @@ pub enum Clause {
     MarkFailedCalls,
     MarkChangingRefusals,
     KeepPossibleLosses,
+    AskUnderLostKey,
+    KeepToRecord,
 }
 
 impl Clause {

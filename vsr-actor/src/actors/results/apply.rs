@@ -4,12 +4,11 @@ use super::{Before, Change, Frame, Header, Id, Step, wire};
 use crate::{
     Commit, OpNumber, TraceContext,
     actors::{
-        model::{
-            ActorFormat, ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode,
-        },
+        model::{ActorFormat, ActorId, Encoded, Failure, Position, value::decode},
         state::{
             Envelope, Parts, ResidentState, State, events::Event, fields::Fields,
-            idempotency::Stored, keys, record::ActorRecord, store::Timers, waiting::Cause,
+            idempotency::Stored, keys, last_restore::Archived, record::ActorRecord, store::Timers,
+            waiting::Cause,
         },
         wire::operation::CommandResult,
     },
@@ -122,9 +121,10 @@ impl Cursor {
                     head.indexes.begin_pass(type_name);
                 }
             }
-            Step::FirstSaga => {
-                head.sagas.types.insert(self.actor.type_name.clone());
+            Step::Archived(ref archived) => {
+                head.archived = Some(Arc::new(Archived::clone(archived)))
             }
+            Step::FirstSaga => head.sagas.add(self.actor.type_name.clone()),
             Step::Follow(type_name, has_actors) => {
                 head.followed.insert(type_name.into(), has_actors);
             }
@@ -324,7 +324,7 @@ impl State {
     /// Each replica decides by itself, because its newest layer began at a checkpoint of its own.
     fn expire_keys(&mut self, count: u64) {
         let now = self.head.time;
-        let retention = nanoseconds(self.head.limits.idempotency_retention);
+        let retention = self.head.key_retention(now);
         if self.idempotency_keys.has_expired(now, retention) {
             Arc::make_mut(&mut self.idempotency_keys).expire(now, retention, count);
         }

@@ -12,7 +12,9 @@ pub(super) use apply::Cursor;
 
 use super::{
     model::{ActorId, Position, command::Command, outputs::ReplySlot, workflow::WorkflowStatus},
-    state::{indexes::Definitions, pauses::Strike, store::Timers, waiting::Cause},
+    state::{
+        indexes::Definitions, last_restore::Archived, pauses::Strike, store::Timers, waiting::Cause,
+    },
 };
 use crate::{TraceContext, actors::model::value::as_bytes};
 use serde::{Deserialize, Serialize};
@@ -146,6 +148,8 @@ pub(super) enum Step<'a> {
     HasSpace,
     /// From here on, results and snapshots may have what `bce76742` cannot read. A pass moves the kept workflow keys.
     BeginFormat8,
+    /// Ends the results with which a restore records what it has lost.
+    Archived(Box<Archived>),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

@@ -63,7 +63,7 @@ impl State {
         let [keys, events] = self.budgets();
         [
             Retention {
-                time: nanoseconds(self.head.limits.idempotency_retention),
+                time: self.head.key_retention(self.now()),
                 bytes: keys,
                 evicts: false,
                 starts_over: false,
@@ -79,7 +79,7 @@ impl State {
 
     /// Returns the number and the size of the idempotency keys in all layers.
     pub(in crate::actors) fn key_usage(&self) -> (u64, u64) {
-        let retention = nanoseconds(self.head.limits.idempotency_retention);
+        let retention = self.head.key_retention(self.now());
         let (count, bytes) = match &self.below {
             Some(below) => below.key_usage(self.now(), retention),
             None => (0, 0),

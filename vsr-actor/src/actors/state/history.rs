@@ -15,6 +15,18 @@ pub(in crate::actors) fn awaits_jump(head: Position, applied: OpNumber) -> bool 
     head != Position::START && applied.0.saturating_sub(head.op) >= JUMP_MIN
 }
 
+/// Returns the op-number behind which a restore numbers its own results. The first of them counts as the jump, and the
+/// new group's first operation does not.
+#[cfg(feature = "archive")]
+pub(in crate::actors) fn first_op_of_sequel(cut: u64) -> u64 {
+    cut + JUMP_MIN + JUMP_MIN / 2
+}
+
+/// Returns whether an operation at this distance from the last result is the first that a restored group executes.
+pub(in crate::actors) fn begins_restored_group(distance: u64) -> bool {
+    distance >= JUMP_MIN / 4
+}
+
 /// An *era* is a run of operations without a restore or a force in between, and in format 2 without a failover.
 /// A force may keep the uncommitted results of an old primary, whose op numbers its successor has used again.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

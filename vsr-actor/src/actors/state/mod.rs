@@ -11,6 +11,7 @@ pub(super) mod index_key;
 pub(super) mod indexes;
 pub(super) mod key_tables;
 pub(super) mod keys;
+pub(super) mod last_restore;
 pub(super) mod layers;
 pub(super) mod patch;
 mod patched;
@@ -156,10 +157,11 @@ impl State {
     fn next_key_expiry(&self) -> Option<u64> {
         let retention = nanoseconds(self.head.limits.idempotency_retention);
         let in_memory = self.idempotency_keys.oldest();
-        let on_disk = self.next_stored_keys(retention);
+        let on_disk = self.next_stored_keys(self.head.key_retention(self.head.last_tick));
 
         let oldest = in_memory.into_iter().chain(on_disk).min()?;
-        Some(oldest.saturating_add(retention).saturating_add(EXPIRY_DELAY))
+        let due = oldest.saturating_add(retention).max(self.head.keys_stay_until());
+        due.checked_add(EXPIRY_DELAY)
     }
 
     /// Returns the number that `dead_letters_max` limits. Format 1 does not count by type.

@@ -6,6 +6,7 @@ use super::{
     erasures::Erasures,
     history::History,
     indexes::{Indexes, Migration},
+    last_restore::{Archived, LastRestore},
     pauses::{Pauses, Strike},
     sagas::SagaTable,
     sorted::SortedMap,
@@ -15,12 +16,15 @@ use super::{
 use crate::{
     Commit, TraceContext,
     actors::model::{
-        ActorFormat, ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug,
-        command::Command, limits::OVERFLOW_FACTOR, workflow::WorkflowCounts,
+        ActorFormat, ActorId, ActorLimits, DiskLimits, Encoded, Position,
+        bugs::Bug,
+        command::Command,
+        limits::{OVERFLOW_FACTOR, nanoseconds},
+        workflow::WorkflowCounts,
     },
 };
 use smol_str::SmolStr;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The most characters of a failure that are stored.
 const REASON_CHARS_MAX: usize = 1000;
@@ -39,6 +43,8 @@ pub(in crate::actors) struct ResidentState {
     pub(in crate::actors) result_version: Option<u32>,
     pub(in crate::actors) format: ActorFormat,
     pub(in crate::actors) sagas: SagaTable,
+    /// What the archive has recorded after the cut of the last restore.
+    pub(in crate::actors) archived: Option<Arc<Archived>>,
     pub(in crate::actors) pauses: Pauses,
     pub(in crate::actors) writer: Writer,
     pub(in crate::actors) erasures: Erasures,
@@ -75,6 +81,7 @@ impl ResidentState {
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
             self.effects.set_restored(!Bug::RunAfterRestore.is_planted());
+            self.archived = None;
             if self.format.has_sagas() {
                 self.sagas.note_restore(commit.op.0, &self.workflows);
             }
@@ -85,6 +92,35 @@ impl ResidentState {
     pub(in crate::actors) fn reconciled_until(&self) -> u64 {
         let data_end = if self.sagas.is_held { self.sagas.data_end() } else { None };
         data_end.unwrap_or(self.time)
+    }
+
+    /// Returns `None` if the group was never restored or forced, or only by a release before 0.1.6.
+    pub(in crate::actors) fn last_restore(&self) -> Option<LastRestore> {
+        let archived = self.archived.as_deref().cloned();
+        Some(LastRestore { data_end: self.sagas.data_end()?, archived })
+    }
+
+    /// Returns the age in nanoseconds at which an idempotency key expires.
+    ///
+    /// After a restore, an operator repeats the lost requests, and with them some that the data has. So the keys do
+    /// not age from the end of the data until that is over.
+    #[inline]
+    pub(in crate::actors) fn key_retention(&self, now: u64) -> u64 {
+        let usual = nanoseconds(self.limits.idempotency_retention);
+        if now >= self.keys_stay_until() {
+            return usual;
+        }
+        usual.saturating_add(now.saturating_sub(self.sagas.data_end().unwrap_or(now)))
+    }
+
+    /// Returns the time until which the last restore keeps idempotency keys from expiring.
+    #[inline]
+    pub(in crate::actors) fn keys_stay_until(&self) -> u64 {
+        match self.sagas.resumed_at {
+            None => 0,
+            Some(_) if self.holds_sagas() => u64::MAX,
+            Some(time) => time.saturating_add(nanoseconds(self.limits.idempotency_retention)),
+        }
     }
 
     /// Whether there are sagas that an operator must release.

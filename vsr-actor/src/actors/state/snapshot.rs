@@ -10,6 +10,7 @@
 //! | 5 | the indexes and some times |
 //! | 6 | the erasures and the followed types; its workflows may have format 2 |
 //! | 7 | the hold of sagas, the pauses, the latest writer and the facts about effects; its workflows may have formats 3 and 4 |
+//! | 8 | what the archive has recorded after the last restore; its workflows may have format 5, and lost runs |
 //!
 //! A state is written in format 1 until it has applied a result, so that release 0.1.2 can still
 //! read it. Bincode stores no names, so the order of all values and fields here is the format.
@@ -117,6 +118,9 @@ impl State {
             let facts = || head.effects.iter().map(|effect| effect.facts);
             put(&List(head.effects.pending.len(), facts), to)?;
         }
+        if head.format >= ActorFormat::Eight {
+            put(&head.archived, to)?;
+        }
         to.flush()
     }
 
@@ -166,8 +170,12 @@ impl State {
             head.writer = take(from)?;
             facts = take(from)?;
         }
+        if format >= ActorFormat::Eight {
+            head.archived = take(from)?;
+        }
 
         head.restore_backlog(backlog, additions, facts);
+        head.sagas.read_notes();
         head.waiting.finish_restore();
         state.events.finish_restore(event_times);
         Arc::make_mut(&mut state.idempotency_keys).finish_restore();

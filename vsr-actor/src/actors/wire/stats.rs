@@ -6,6 +6,7 @@ use crate::actors::{
         ResidentState, State,
         indexes::{IndexStats, NEEDS_OPERATOR},
         key_tables,
+        last_restore::LastRestore,
         waiting::Cause,
     },
 };
@@ -48,6 +49,9 @@ pub struct Stats {
     pub has_format_8: bool,
     /// Whether a restore or a force has held sagas, until an operator [releases](crate::actors::ActorSystem::release_sagas) them.
     pub sagas_held: bool,
+    /// For `vsr-server`: what the last restore or force has lost.
+    #[doc(hidden)]
+    pub last_restore: Option<LastRestore>,
     /// The handlers and effects that are paused, because they have hung or ended the process.
     pub paused_code: Vec<crate::actors::state::pauses::PausedCode>,
     /// The workflows with a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss), for each type
@@ -156,6 +160,7 @@ impl Stats {
             has_format_8: head.format >= ActorFormat::Eight,
             paused_code: head.pauses.paused().collect(),
             sagas_held: head.holds_sagas(),
+            last_restore: head.last_restore(),
             possible_losses: possible_losses(head),
             waiting_actors: head.waiting.actors.len() - head.waiting.length_of(&Cause::SagaHold),
             timers: totals.timers,

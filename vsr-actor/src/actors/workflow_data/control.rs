@@ -5,6 +5,7 @@
 use super::{
     error::WorkflowError,
     journal::{Attempts, Details, Label, Outcome, take},
+    lost_run::LossNotice,
     question::Doubt,
     state_change::StoredState,
     terms::{Role, Terms},
@@ -94,6 +95,12 @@ pub(in crate::actors) enum Control {
     MayHaveRun,
     /// The `Decided` or `DoneAhead` of a saga in bincode, which costs far less than named fields.
     Packed(Encoded),
+    /// What the archive has recorded under this workflow's key after the cut of a restore.
+    Lost(Box<LossNotice>),
+    /// Follows the start of a child whose parent catches up with its lost run.
+    CatchUp {
+        is_doubted: bool,
+    },
 }
 
 /// What a step's job has assumed when it took the next turn: the length of the journal before the step's result, the time

@@ -41,7 +41,7 @@ fn decode_progress(format: u8, mut bytes: &[u8]) -> Result<(Progress, Safeguards
     if let Some((seen, mut rest)) = bytes.split_first_chunk() {
         progress.seen = u32::from_le_bytes(*seen).into();
         if !rest.is_empty() {
-            safeguards.kept_end = Some(take(&mut rest)?);
+            (safeguards.kept_end, safeguards.lost) = take(&mut rest)?;
         }
     }
     Ok((progress, safeguards))
@@ -71,13 +71,15 @@ impl Serialize for Stored {
         if format >= 4 {
             append(&self.safeguards.inbox, &mut progress);
         }
-        if let Ok(seen @ 1..) = u32::try_from(self.progress.seen)
-            && self.progress.is_unfinished()
-        {
-            progress.extend_from_slice(&seen.to_le_bytes());
-        } else if let Some(end) = &self.safeguards.kept_end {
-            progress.extend_from_slice(&0_u32.to_le_bytes());
-            append(end, &mut progress);
+
+        let Safeguards { kept_end, lost, .. } = &self.safeguards;
+        let has_more = kept_end.is_some() || lost.is_some();
+        let seen = u32::try_from(self.progress.seen).ok().filter(|_| self.progress.is_unfinished());
+        if seen > Some(0) || has_more {
+            progress.extend_from_slice(&seen.unwrap_or(0).to_le_bytes());
+        }
+        if has_more {
+            append(&(kept_end, lost), &mut progress);
         }
         (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
     }

@@ -82,9 +82,10 @@ pub(in crate::actors) fn is_compact(state: &[u8]) -> bool {
     state.starts_with(&[0x93, FORMAT])
 }
 
-/// Returns a state in format 5, or `None` if it still has its workflow.
+/// Returns a state in format 5, or `None` if it still has its workflow or a lost run.
 pub(in crate::actors) fn compacted(state: &[u8]) -> Option<Encoded> {
-    encoded(&Stored { is_compact: true, ..without_workflow(state)? })
+    let stored = without_workflow(state).filter(|stored| stored.safeguards.lost.is_none())?;
+    encoded(&Stored { is_compact: true, ..stored })
 }
 
 /// Returns a state in a format that the clients of earlier releases can read, or `None` if it still has its workflow.

@@ -1,6 +1,10 @@
 //! What a saga asks an operator, and the answers. The enums are stored, so a new variant comes last.
 
-use super::{error::WorkflowError, timeline_entry::TimelineEntry};
+use super::{
+    error::WorkflowError,
+    lost_run::{LostRuns, Stage},
+    timeline_entry::TimelineEntry,
+};
 use crate::actors::model::{Encoded, Failure, value::encode};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,6 +35,9 @@ pub struct Question {
     pub standing: Vec<TimelineEntry>,
     /// What a restored saga does after a retry, apart from independent operations.
     pub planned: Vec<TimelineEntry>,
+    /// What the archive has recorded of a restored saga after the restored moment: its operations with their keys and
+    /// outcomes, its signals, and its end.
+    pub recorded: Vec<TimelineEntry>,
     /// The possible answers.
     pub choices: Vec<Choice>,
     /// From this time on, in nanoseconds since the Unix epoch, the receiver may have forgotten the key, and
@@ -67,8 +74,8 @@ pub enum QuestionKind {
 ///   first.
 ///
 /// `workflows retry` and `workflows cancel` do not answer a question, and no answer frees the
-/// workflow key. Only `retry` can be given to many sagas at once, because every other answer states
-/// a fact about one saga.
+/// workflow key. Only `retry` and `catch-up` can be given to many sagas at once, because every other
+/// answer states a fact about one saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -91,6 +98,15 @@ pub enum Choice {
     Failed,
     /// A restored saga has caught up: its timeline has all that its receivers have done. It goes on without asking.
     Resume,
+    /// A restored saga repeats what the archive has [recorded](Question::recorded) of it, and then goes on without asking.
+    ///
+    /// It gets the recorded signals, timeouts and outcomes of steps, so its receivers do nothing again. Its calls and
+    /// children run again, because the restore has taken those back too. It asks again before any operation or end
+    /// that differs from the record.
+    ///
+    /// If the lost run was unfinished, the saga also asks at the end of the record in case of doubt: if a call has had
+    /// another reply, an update is lost, a signal has been repeated, or an operator has used `workflows question`.
+    CatchUp,
 }
 
 impl fmt::Display for Choice {
@@ -102,6 +118,7 @@ impl fmt::Display for Choice {
             Self::Completed => "completed",
             Self::Failed => "failed",
             Self::Resume => "resume",
+            Self::CatchUp => "catch-up",
         })
     }
 }
@@ -196,10 +213,14 @@ pub(in crate::actors) struct Doubt {
 }
 
 impl Doubt {
-    pub(in crate::actors) fn choices(&self, now: u64) -> Vec<Choice> {
+    pub(in crate::actors) fn choices(&self, now: u64, lost: Option<&LostRuns>) -> Vec<Choice> {
+        let is_restored = self.kind == QuestionKind::Restored;
+        // Such a saga would run without the debit or the parent that belongs to its start.
+        let may_run = lost.is_none_or(|lost| lost.stage != Stage::AwaitsStart);
         let offers = [
-            (Choice::Retry, now < self.retry_until),
-            (Choice::Resume, self.kind == QuestionKind::Restored),
+            (Choice::CatchUp, is_restored && lost.is_some_and(LostRuns::can_catch_up)),
+            (Choice::Retry, may_run && now < self.retry_until),
+            (Choice::Resume, may_run && is_restored),
             (Choice::Done, self.subject.is_some()),
             (Choice::NotDone, self.kind == QuestionKind::Unknown),
             (Choice::Completed, true),

@@ -8,6 +8,7 @@ use super::{
     inbox::Inbox,
     journal::{MILLISECOND, Outcome},
     kept_end::KeptEnd,
+    lost_run::{LostRuns, Stage},
     state_change::StoredState,
 };
 use crate::{
@@ -129,6 +130,9 @@ pub(in crate::actors) struct Safeguards {
     /// where earlier releases skip it.
     #[serde(skip)]
     pub(in crate::actors) kept_end: Option<Box<KeptEnd>>,
+    /// What a restore has lost under this key. It is stored behind `kept_end`, and never in format 5.
+    #[serde(skip)]
+    pub(in crate::actors) lost: Option<Box<LostRuns>>,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
@@ -225,6 +229,11 @@ pub(in crate::actors) fn seed_of(workflow: &ActorId) -> u64 {
 }
 
 impl Stored {
+    /// Whether it only stands in for a saga that a restore has lost, and so leaves its key free.
+    pub(in crate::actors) fn awaits_start(&self) -> bool {
+        self.safeguards.lost.as_ref().is_some_and(|lost| lost.stage == Stage::AwaitsStart)
+    }
+
     /// In milliseconds since the Unix epoch.
     pub(in crate::actors) fn needs_operator_since(&self) -> Option<u64> {
         match self.progress.status()? {

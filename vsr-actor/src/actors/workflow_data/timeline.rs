@@ -5,10 +5,11 @@ use super::{
     declarations::{OpenQuestion, PlannedOperation},
     error::WorkflowError,
     journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
+    lost_run::LostRun,
     question::{Choice, Doubt, OperatorAnswer, Question, QuestionKind},
     standing::Standing,
     status::WorkflowInfo,
-    stored::{PendingOperation, Stored},
+    stored::{PendingOperation, Safeguards, Stored},
     terms::Role,
     timeline_entry::{TimelineEntry, TimelineStatus},
     waits::Waits,
@@ -47,7 +48,7 @@ pub struct Timeline {
 impl Timeline {
     pub(in crate::actors) fn of(key: &str, stored: &Stored) -> Option<Self> {
         let info = WorkflowInfo::of_any(key, stored)?;
-        let mut reader = Reader { seed: stored.safeguards.seed, ..Reader::default() };
+        let mut reader = Reader::with_seed(stored.safeguards.seed);
         for (time, entry) in entries(&stored.journal).flatten() {
             reader.read(info.started_at + time * MILLISECOND, entry);
         }
@@ -57,8 +58,8 @@ impl Timeline {
         reader.add_pending(stored);
         reader.add_roles();
         reader.mark_ended_waits();
-        let declared = &stored.safeguards.declared;
-        let question = declared.question().map(|open| reader.question(open, &declared.planned));
+        let safeguards = &stored.safeguards;
+        let question = safeguards.declared.question().map(|open| reader.question(open, safeguards));
 
         let owner = stored.safeguards.parent.as_ref();
         let waiting = stored.progress.parents.iter().map(|(parent, _)| parent);
@@ -109,9 +110,9 @@ impl Timeline {
 }
 
 #[derive(Default)]
-struct Reader {
+pub(super) struct Reader {
     input: Option<Encoded>,
-    lines: Vec<TimelineEntry>,
+    pub(super) lines: Vec<TimelineEntry>,
     /// The label and the line of each operation without an outcome.
     unfinished: BTreeMap<u32, (Label, usize)>,
     /// Those of the next operation.
@@ -135,7 +136,7 @@ fn shown(value: Encoded) -> Option<Encoded> {
 }
 
 /// Returns the line for something that takes no time.
-fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
+pub(super) fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
     TimelineEntry {
         text: text.into(),
         status: TimelineStatus::Done,
@@ -147,7 +148,11 @@ fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
 }
 
 impl Reader {
-    fn read(&mut self, time: u64, entry: Entry) {
+    pub(super) fn with_seed(seed: Option<u64>) -> Self {
+        Self { seed, ..Self::default() }
+    }
+
+    pub(super) fn read(&mut self, time: u64, entry: Entry) {
         self.standing.read(&entry);
         self.waits.read(&entry);
         match entry {
@@ -281,7 +286,7 @@ impl Reader {
         }
     }
 
-    fn mark_ended_waits(&mut self) {
+    pub(super) fn mark_ended_waits(&mut self) {
         for id in &self.waits.all {
             let line = &mut self.lines[self.places[id]];
             if line.ended_at.is_some() && !line.has_failed {
@@ -290,7 +295,7 @@ impl Reader {
         }
     }
 
-    fn add_roles(&mut self) {
+    pub(super) fn add_roles(&mut self) {
         for (id, role, stands) in self.standing.operations() {
             let Some(&index) = self.places.get(&id) else { continue };
             self.lines[index].role = Some(role);
@@ -301,7 +306,7 @@ impl Reader {
     fn question(
         &self,
         OpenQuestion { number, since, doubt, id, .. }: &OpenQuestion,
-        planned: &[PlannedOperation],
+        Safeguards { declared, lost, .. }: &Safeguards,
     ) -> Question {
         let place = doubt.subject.and_then(|id| self.places.get(&id).copied());
         let standing = self
@@ -318,7 +323,7 @@ impl Reader {
                     && line.role != Some(Role::Independent)
             };
             next.extend(self.lines.iter().filter(is_paused).cloned());
-            next.extend(planned.iter().map(|operation| self.planned(operation, *since)));
+            next.extend(declared.planned.iter().map(|operation| self.planned(operation, *since)));
         }
 
         Question {
@@ -328,7 +333,8 @@ impl Reader {
             operation: place.map(|index| self.lines[index].clone()),
             standing: standing.map(|(_, line)| line.clone()).collect(),
             planned: next,
-            choices: doubt.choices(*since),
+            recorded: lost.iter().flat_map(|lost| &lost.runs).flat_map(LostRun::lines).collect(),
+            choices: doubt.choices(*since, lost.as_deref()),
             retry_until: doubt
                 .retry_until
                 .checked_mul(MILLISECOND)

@@ -68,7 +68,8 @@ impl<A: Actor> Transaction<'_, '_, A> {
         let run = self.state::<Run<W>>(key);
         let is_kept = run.has_only_key() && !Bug::StartKeptKey.is_planted();
         let is_queued = || self.is_start_queued::<Run<W>>(key) && !Bug::OvertakeStart.is_planted();
-        if run.status().is_some() || is_kept || is_queued() {
+        let is_running = run.status().is_some() && !run.stored.awaits_start();
+        if is_running || is_kept || is_queued() {
             return Err(KeyTaken { key: key.into() });
         }
 

@@ -240,6 +240,13 @@ impl Remains {
         self.membership = next;
     }
 
+    /// Keeps the new group from contacting the old members at their stored addresses. After a restore, those may
+    /// belong to a group that must go on.
+    #[doc(hidden)]
+    pub fn forget_addresses(&mut self) {
+        self.membership.places.clear();
+    }
+
     /// Returns the record of the old replica.
     #[must_use]
     pub fn record(&self) -> &Record {

@@ -121,6 +121,23 @@ impl FileLog {
         self.create_group(read, Founder::with_usual_memory(machine, replica)).await
     }
 
+    /// For `vsr-server`: like [`force_from`](Self::force_from), but `cluster` may be that of the copy. The caller has
+    /// made sure that no member of the original group runs at the new group's addresses.
+    #[doc(hidden)]
+    pub async fn restore_as<M: StateMachine>(
+        &self,
+        from: &Path,
+        replica: ReplicaId,
+        cluster: ClusterId,
+        machine: M,
+    ) -> Result<Record, ReplicaError> {
+        let read = |scratch: &Path| {
+            let (restored, description) = Self::read_copy(from, scratch)?;
+            Ok((Source { is_copy: true, ..Source::new(restored, description, from)? }, cluster))
+        };
+        self.create_group(read, Founder::with_usual_memory(machine, replica)).await
+    }
+
     /// Creates a new group whose initial state is that of `machine`, so that a large data set need not pass
     /// through the log. The directory must be empty. `replica` is the only member: start it with the same
     /// `config`, and [let other replicas join](crate::ReplicaBuilder::join).

@@ -42,7 +42,9 @@ pub(crate) struct Source {
     /// The records that its snapshot needs if that is a checkpoint.
     engine_set: Option<Arc<dyn EngineSet>>,
     /// What follows the log in `remains`.
-    continuation: Option<Continuation>,
+    continuation: Option<Box<dyn Continuation>>,
+    /// Whether it is a copy of data whose group may still run.
+    is_copy: bool,
 }
 
 impl Source {
@@ -57,6 +59,7 @@ impl Source {
             description,
             engine_set: FileLog::engine_set_of(from),
             continuation: None,
+            is_copy: false,
         })
     }
 
@@ -68,6 +71,7 @@ impl Source {
             description: Description::default(),
             engine_set: None,
             continuation: None,
+            is_copy: false,
         }
     }
 
@@ -81,10 +85,10 @@ impl Source {
     /// Reads and verifies a backup file. It blocks.
     pub(crate) fn of_backup(file: &Path) -> Result<Self, ReplicaError> {
         let (restored, description) = FileLog::read_copy(file, file)?;
-        Ok(Self { engine_set: None, ..Self::new(restored, description, file)? })
+        Ok(Self { engine_set: None, is_copy: true, ..Self::new(restored, description, file)? })
     }
 
-    pub(crate) fn continued_by(self, continuation: Continuation) -> Self {
+    pub(crate) fn continued_by(self, continuation: Box<dyn Continuation>) -> Self {
         Self { continuation: Some(continuation), ..self }
     }
 }
@@ -133,7 +137,7 @@ pub(crate) fn check_version(
 }
 
 async fn found(
-    Source { mut remains, entries, description, engine_set, continuation }: Source,
+    Source { mut remains, entries, description, engine_set, continuation, is_copy }: Source,
     Founder { mut machine, replica, memory_bytes }: Founder,
     cluster: ClusterId,
     mut storage: FileLog,
@@ -186,6 +190,9 @@ async fn found(
         }
 
         replay.run(&mut remains, &mut machine)?;
+        if is_copy {
+            remains.forget_addresses();
+        }
 
         let frozen = freeze(machine.get(), machine.version)?;
         machine.check_names(&frozen);

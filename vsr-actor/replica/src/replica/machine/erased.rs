@@ -113,6 +113,9 @@ pub(crate) trait AnyMachine: Send {
     fn guarded(&mut self) -> Option<&mut dyn results::Guarded>;
     fn fork(&self) -> Box<dyn results::Executor>;
     fn share(&self) -> results::Lent;
+    fn sequel(&self) -> Option<Box<dyn results::Sequel>>;
+    /// Applies a result that is in no log.
+    fn apply_unlogged(&mut self, commit: &Commit, result: &[u8]) -> Result<(), String>;
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk>;
 }
 
@@ -204,6 +207,14 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
 
     fn share(&self) -> results::Lent {
         (M::RESULT_HOOKS.expect(NO_RESULTS).lend)(&self.machine)
+    }
+
+    fn sequel(&self) -> Option<Box<dyn results::Sequel>> {
+        (M::RESULT_HOOKS?.sequel)(&self.machine)
+    }
+
+    fn apply_unlogged(&mut self, commit: &Commit, result: &[u8]) -> Result<(), String> {
+        (M::RESULT_HOOKS.expect(NO_RESULTS).apply)(&mut self.machine, commit, result).map(drop)
     }
 
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {

@@ -21,6 +21,8 @@ pub(crate) struct BulkChange {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum BulkAction {
     AnswerRetry { note: String },
+    AnswerCatchUp { note: String },
+    Question,
     Cancel,
     Signal { value: String, idempotency_key: String },
 }

@@ -60,6 +60,12 @@ pub(super) enum Request {
     Find(Search),
     Query(Question),
     Workflows(workflows::Request),
+    /// Returns the summary of the last restore.
+    Recovery,
+    /// Ends the holds after a restore.
+    Continue {
+        is_confirmed: bool,
+    },
 }
 
 impl Request {
@@ -67,7 +73,7 @@ impl Request {
     pub(super) fn audit(&self) -> Option<String> {
         let is_logged = match self {
             Self::Workflows(request) => request.is_logged(),
-            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) => false,
+            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) | Self::Recovery => false,
             Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_) => false,
             _ => true,
         };

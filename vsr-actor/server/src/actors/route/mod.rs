@@ -8,6 +8,7 @@ use super::{
     effects::check_name,
     find, json,
     protocol::{Answer, Outcome, Request, check_type},
+    recovery,
     send::{Call, Types},
     table, workflows,
 };
@@ -54,6 +55,7 @@ pub(super) async fn answer(
     let audit = request.audit();
     let subject = match request {
         Request::Workflows(_) => "workflows",
+        Request::Continue { .. } => "the holds after a restore",
         Request::DeleteActor { .. } | Request::DeleteType { .. } | Request::EndPauses => "actors",
         _ => "effects or dead letters",
     };
@@ -68,7 +70,7 @@ pub(super) async fn answer(
     {
         tracing::info!(
             command,
-            outcome = answer.output.lines().last(),
+            outcome = answer.output.lines().take_while(|line| !line.is_empty()).last(),
             operator = operator.to_string(),
             "an operator has changed {subject}"
         );
@@ -86,6 +88,11 @@ async fn execute(group: &Group, operator: &Operator, request: Request) -> Outcom
         Request::List { list, json } => lists::page(group, stats, list, json).await,
         Request::Workflows(request) => {
             workflows::route::answer(system, group.types, stats, operator, request).await
+        }
+
+        Request::Recovery => Ok(recovery::summary(stats).into()),
+        Request::Continue { is_confirmed } => {
+            recovery::end_holds(system, stats, is_confirmed).await
         }
 
         Request::Indexes { json } => Ok(find::indexes(stats, json).into()),

@@ -42,7 +42,7 @@ use vsr_actor::actors::{Actor, ActorTypes, VisitActor};
 ///
 /// If the replica requires an admin token, set VSR_ADMIN_TOKEN.
 ///
-/// With filters, `answer`, `cancel` and `signal` change only the workflows that they have counted.
+/// With filters, `answer`, `cancel`, `question` and `signal` change only the workflows that they have counted.
 /// Each is checked again just before its change, and is skipped if it no longer matches the
 /// filters.
 #[derive(Args)]
@@ -160,10 +160,11 @@ enum Action<S: Args> {
     /// Answers the question of a saga. An answer that is invalid or repeated changes nothing.
     ///
     /// With filters in place of the key and the number, it counts the sagas, asks, and retries them
-    /// all: `answer [TYPE] retry --status stuck`. No other answer works with filters.
+    /// all: `answer [TYPE] retry --status stuck`. After a restore from an archive, `answer [TYPE] catch-up
+    /// --status stuck` works the same way. No other answer works with filters.
     ///
     /// With filters, it skips a saga that asks no question, or whose question has changed since it
-    /// was counted. It also skips a saga whose step key is past its lifetime, that asks about a
+    /// was counted. It fails if it must skip all that ask. `retry` also skips a saga whose step key is past its lifetime, that asks about a
     /// child with an unknown outcome, or that asks after a restore. An interrupted command is safe
     /// to repeat, because each answer names its question.
     ///
@@ -179,8 +180,11 @@ enum Action<S: Args> {
     /// cancellations wait for the answer.
     Answer(AnswerArguments),
     /// After a restore, makes a saga and its children ask, because a provider has heard from them since the backup.
-    Question(One),
-    /// Ends the hold of sagas after a restore or a force. First redeliver webhooks, and use `workflows question`.
+    ///
+    /// With filters in place of the key, it counts the sagas, asks, and makes them all ask:
+    /// `question [TYPE] --status running`. Use that if you cannot find out which sagas have gone on.
+    Question(Addressees),
+    /// Ends the hold of sagas after a restore or a force. `recovery` says what to do first.
     Release,
     /// Queues a signal for a workflow.
     ///
@@ -322,7 +326,7 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
         },
         Action::Cancel(addressees) => return change(program, &client, addressees.cancel()),
         Action::Answer(arguments) => return change(program, &client, arguments.parse()),
-        Action::Question(workflow) => workflow.change(Change::Question),
+        Action::Question(addressees) => return change(program, &client, addressees.question()),
         Action::Release => Some(Request::Release),
         Action::Delete(workflow) => workflow.change(Change::Delete),
         Action::Resolve { name, key: Some(key), quoted, note, .. } => {

@@ -1,4 +1,4 @@
-//! The arguments of `answer`, `cancel` and `signal`, which take either a key or filters.
+//! The arguments of `answer`, `cancel`, `question` and `signal`, which take either a key or filters.
 //!
 //! Filters replace the arguments in the middle, which clap cannot express. So all positional arguments are optional
 //! here, and get their meaning from their number.
@@ -48,6 +48,14 @@ impl Addressees {
         }
     }
 
+    pub(super) fn question(&self) -> Result<OneOrMany, String> {
+        match (self.has_filter(), &self.words(&[])[..]) {
+            (false, [name, key]) => self.one(name, key, Change::Question),
+            (true, [] | [_]) => Ok(self.many(self.name.as_deref(), BulkAction::Question)),
+            _ => Err(usage("question TYPE KEY", "question TYPE --status running")),
+        }
+    }
+
     /// A key that a script has left empty must not select all workflows, so a bulk change needs a filter.
     fn has_filter(&self) -> bool {
         self.filter != Filter::default()
@@ -80,7 +88,7 @@ pub(super) struct AnswerArguments {
     addressees: Addressees,
     /// The number of the question, from `workflows show`. Leave it out with filters.
     question: Option<String>,
-    /// One of retry, done, not-done, completed, failed and resume. `workflows show` says which are possible, and what they do.
+    /// One of retry, done, not-done, completed, failed, resume and catch-up. `workflows show` says which are possible, and what they do.
     choice: Option<String>,
     /// The value of the operation for done, or the saga's output for completed, such as '"wire-17"'.
     #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
@@ -116,18 +124,18 @@ impl AnswerArguments {
     }
 
     fn bulk_action(&self, choice: &str) -> Result<BulkAction, String> {
+        let note = self.note.clone().unwrap_or_default();
         match parse_choice(choice)? {
-            Choice::Retry if self.value.is_some() => {
-                Err("retry takes no value: leave that out".into())
+            Choice::Retry | Choice::CatchUp if self.value.is_some() => {
+                Err(format!("{choice} takes no value: leave that out"))
             }
-            Choice::Retry if self.addressees.filter.failing => {
+            Choice::Retry | Choice::CatchUp if self.addressees.filter.failing => {
                 Err("a saga that asks has given its step up, so --failing misses it: select it with --status stuck".into())
             }
-            Choice::Retry => {
-                Ok(BulkAction::AnswerRetry { note: self.note.clone().unwrap_or_default() })
-            }
+            Choice::Retry => Ok(BulkAction::AnswerRetry { note }),
+            Choice::CatchUp => Ok(BulkAction::AnswerCatchUp { note }),
             other => Err(format!(
-                "only retry can answer many sagas, because {other} states a fact about one: look each up at its receiver, \
+                "only retry and catch-up can answer many sagas, because {other} states a fact about one: look each up at its receiver, \
                  and run `workflows answer TYPE KEY QUESTION {other}`"
             )),
         }

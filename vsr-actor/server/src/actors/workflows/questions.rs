@@ -25,6 +25,9 @@ fn meaning(choice: Choice, kind: QuestionKind) -> &'static str {
         (Choice::Resume, _) => {
             "Its timeline has all that its receivers have done. It goes on without asking."
         }
+        (Choice::CatchUp, _) => {
+            "Repeats the record without its receivers, and goes on. It asks again if it leaves the record."
+        }
         (Choice::Retry, _) => "Runs it again, with a new key.",
         (Choice::Done, _) => {
             "It was done, by its receiver or by hand. The saga continues with the value that you give."
@@ -65,6 +68,7 @@ pub(super) fn as_json(question: &Question) -> String {
         ("operation", or_null(question.operation.as_ref().map(entry))),
         ("standing", json::array(question.standing.iter().map(entry))),
         ("planned", json::array(question.planned.iter().map(entry))),
+        ("recorded", json::array(question.recorded.iter().map(entry))),
         ("answers", json::array(answers)),
         ("retry_until", json_text(question.retry_until.map(time))),
     ])
@@ -74,6 +78,9 @@ pub(super) fn as_text(question: &Question) -> String {
     let mut facts = vec![vec!["question".into(), question.number.to_string()]];
     facts.extend(question.operation.iter().map(|entry| vec!["about".into(), describe(entry)]));
     facts.extend(question.standing.iter().map(|entry| vec!["stands".into(), describe(entry)]));
+    facts.extend(
+        question.recorded.iter().map(|entry| vec!["recorded".into(), describe_recorded(entry)]),
+    );
     facts.extend(question.planned.iter().map(|entry| vec!["next".into(), describe(entry)]));
     facts.extend(question.retry_until.map(|until| vec!["retry until".into(), time(until)]));
 
@@ -95,6 +102,15 @@ fn describe(entry: &TimelineEntry) -> String {
         (entry.status == TimelineStatus::Unknown).then(|| "outcome unknown".into()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn describe_recorded(entry: &TimelineEntry) -> String {
+    let outcome = match (&entry.error, &entry.value) {
+        (Some(error), _) if entry.has_failed => format!(" ({})", json::harmless(error)),
+        (_, Some(value)) => format!(" {}", table::short(&json::value(value))),
+        _ => String::new(),
+    };
+    format!("{}: {}{outcome}", describe(entry), entry.status)
 }
 
 pub(super) async fn raise(system: &ActorSystem, name: &str, key: &str) -> Outcome {

@@ -153,7 +153,7 @@ fn revision(op: u64, time: u64, state: Option<Encoded>) -> Revision {
     }
 }
 
-fn write(record: &mut Option<Encoded>, change: &Change<'_>) -> Result<(), String> {
+pub(super) fn write(record: &mut Option<Encoded>, change: &Change<'_>) -> Result<(), String> {
     match *change {
         Change::Put(whole) => *record = Some(Encoded(whole.into())),
         Change::Delete => *record = None,

@@ -5,9 +5,11 @@
 
 mod departures;
 mod history;
+mod losses;
 
 pub use departures::{Departure, Departures};
 pub use history::{History, Revision};
+pub(in crate::actors) use losses::{LossFinder, Losses};
 
 use super::{Cursor, Frame, Header, Step, wire};
 use crate::{

@@ -272,7 +272,7 @@ impl JournalWriter<'_, '_> {
         };
         self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
         if label.kind == Kind::Child && self.safeguards.declared.may_have_run {
-            self.send(to.clone(), Control::MayHaveRun);
+            self.pass_on_restore(&to);
         }
 
         match label.kind {
@@ -290,6 +290,13 @@ impl JournalWriter<'_, '_> {
     }
 
     fn request_step_with(&mut self, id: u32, next: Option<NextTurn>) {
+        // The record of the lost run may have its outcome.
+        if !self.is_catching_up() {
+            self.send_step(id, next);
+        }
+    }
+
+    pub(super) fn send_step(&mut self, id: u32, next: Option<NextTurn>) {
         let operation = self.waiter(id);
         let is_format_2 = self.format().is_announced();
         let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);

@@ -28,6 +28,7 @@ const NEVER: u64 = u64::MAX / 2;
 impl JournalWriter<'_, '_> {
     fn end(&mut self, outcome: Outcome) {
         self.close_queue(&Failure::WorkflowEnded);
+        self.close_lost_runs();
         for (id, open) in take(&mut self.progress.open) {
             if let PendingOperation::Step { effect: Some(effect), is_stopped, .. } = open
                 && (!is_stopped || self.safeguards.succeeded.contains(&id))
@@ -221,10 +222,11 @@ impl JournalWriter<'_, '_> {
         Some(Box::new(KeptEnd::new(*version, *started_at, self.safeguards.is_committed, end)))
     }
 
-    fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         *self.progress = Progress { wake_at: self.progress.wake_at, ..Progress::default() };
+        let lost = self.safeguards.lost.take();
         *self.safeguards =
-            Safeguards { deletions: self.safeguards.deletions, ..Safeguards::default() };
+            Safeguards { deletions: self.safeguards.deletions, lost, ..Safeguards::default() };
         self.journal.clear();
     }
 }

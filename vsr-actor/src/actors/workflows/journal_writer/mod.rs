@@ -1,11 +1,13 @@
 //! Handles the messages of a workflow's actor: appends to its journal, and carries out what its code has decided.
 
 mod blocked;
+mod catching_up;
 mod children;
 mod decisions;
 mod ending;
 mod lookahead;
 mod losses;
+mod lost_runs;
 mod outcomes;
 mod questions;
 mod queue;
@@ -30,6 +32,7 @@ use crate::{
             control::{Control, Parent, Waiter},
             format::Format,
             journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
+            lost_run::Stage,
             question::OperatorAnswer,
             stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
         },
@@ -99,6 +102,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
         let mut journal_writer = Self { progress, safeguards, journal, call, rules, now };
         let handled = input.and_then(|input| journal_writer.dispatch(input));
+        if handled.is_ok() && journal_writer.is_catching_up() {
+            journal_writer.catch_up();
+        }
         journal_writer.show_question();
         if handled.is_ok() && journal_writer.has_queue() {
             journal_writer.serve_queue();
@@ -112,16 +118,17 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         }
 
         let after = journal_writer.progress.status();
+        let has_lost_runs = journal_writer.safeguards.lost.is_some();
         let was_compact = mem::replace(
             is_compact,
-            after.is_none() && journal_writer.call.format.has_key_tables(),
+            after.is_none() && !has_lost_runs && journal_writer.call.format.has_key_tables(),
         );
         let outputs = &mut *journal_writer.call.outputs;
         outputs.may_use_key_table = was_compact || *is_compact;
         outputs.status = (before != after).then_some((before, after));
         outputs.trace = journal_writer.safeguards.trace.or(outputs.trace);
-        outputs.limits_own_size =
-            Format::of(journal_writer.safeguards.seed).waits_at_limits() && before.is_some();
+        outputs.limits_own_size = has_lost_runs
+            || Format::of(journal_writer.safeguards.seed).waits_at_limits() && before.is_some();
 
         handled.unwrap_or_else(|failure| {
             outputs.failure = Some(failure);
@@ -146,6 +153,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                     self.signal(signal).map(|()| is_new)
                 }
             }
+            Input::Control(Control::Lost(notice), _) => {
+                self.take_loss_notice(*notice);
+                Ok(true)
+            }
             Input::Control(control, _) if self.must_wait(&control) => {
                 self.call.outputs.is_held = true;
                 Ok(false)
@@ -155,12 +166,22 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 self.delete();
                 Ok(true)
             }
+            Input::Delete if self.safeguards.lost.is_some() => {
+                self.safeguards.lost = None;
+                Ok(true)
+            }
             Input::Delete => Err(Failure::NoWorkflow),
             Input::Signal(_) | Input::Update(..) if has_outcome => Err(Failure::WorkflowEnded),
             Input::Cancel | Input::Abandon | Input::Retry | Input::Resolve(_) if has_outcome => {
                 Ok(false)
             }
             _ if self.progress.run == 0 => Err(Failure::NoWorkflow),
+            // The start that it waits for would drop this input.
+            Input::Signal(_) | Input::Update(..) | Input::Cancel | Input::Abandon
+                if self.stage() == Some(Stage::AwaitsStart) =>
+            {
+                Err(Failure::NoWorkflow)
+            }
             Input::Signal(signal) => self.signal(signal).map(|()| true),
             Input::Update(name, update, patience) => self.update(name.into(), update, patience),
             Input::Refresh => Ok(self.refresh()),
@@ -182,6 +203,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     }
 
     fn start(&mut self, input: &Encoded, starter: Starter) -> Result<bool, Failure> {
+        self.make_room_for_lost_start();
         self.make_room_for_retry(starter);
 
         let is_new = self.progress.run == 0 && self.safeguards.key_kept_since.is_none();
@@ -189,6 +211,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         let (fingerprint, is_repeat) = (self.rules.compare)(input, first_fingerprint)?;
         if is_new {
             self.begin(input.clone(), fingerprint, starter);
+            self.ask_if_key_is_lost();
         }
 
         let accepted = if is_new {
@@ -221,6 +244,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 Starter::Parent(parent) => parent.seed,
                 _ => run,
             };
+            let seed = self.lost_seed().unwrap_or(seed);
             self.safeguards.seed = Some(seed);
             self.safeguards.trace = self.call.outputs.trace;
             self.safeguards.owner = starter.waiter().map(|waiter| waiter.run);
@@ -329,6 +353,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Control::Undelivered(reason) => return Err(Failure::Unnoticed { reason }),
             Control::MayHaveRun if self.progress.is_unfinished() => {
                 self.safeguards.declared.may_have_run = true
+            }
+            Control::CatchUp { is_doubted } if self.progress.is_unfinished() => {
+                self.catch_up_with_parent(is_doubted)
             }
             Control::Wake => self.wake(),
             _ => {}

@@ -63,6 +63,11 @@ impl JournalWriter<'_, '_> {
             Choice::Resume => {
                 self.safeguards.declared.may_have_run = false;
                 self.safeguards.declared.planned.clear();
+                self.close_lost_runs();
+                Ruling::Retry
+            }
+            Choice::CatchUp => {
+                self.begin_catching_up();
                 Ruling::Retry
             }
             Choice::NotDone => Ruling::NotDone,
@@ -88,6 +93,16 @@ impl JournalWriter<'_, '_> {
         Ok(true)
     }
 
+    /// Answers the question of a child whose parent was told to catch up.
+    pub(super) fn answer_for_parent(&mut self) {
+        let Some(question) = self.safeguards.declared.question() else { return };
+        let answer =
+            OperatorAnswer::new(question.number, Choice::CatchUp).with_author("its parent");
+
+        // If that is refused, the question stays open for an operator.
+        _ = self.answer(answer);
+    }
+
     fn check_answer(&self, answer: &OperatorAnswer) -> Result<Doubt, Failure> {
         let OperatorAnswer { question: number, choice, value, .. } = answer;
         let (note, author) = answer.note_and_author();
@@ -101,9 +116,9 @@ impl JournalWriter<'_, '_> {
             )));
         };
 
-        let choices = doubt.choices(self.now);
+        let choices = doubt.choices(self.now, self.safeguards.lost.as_deref());
         let reason = if self.is_under_hold() {
-            "sagas are held after a restore: answer after `workflows release`".into()
+            "sagas are held after a restore: answer after `recovery continue`".into()
         } else if *choice == Choice::Retry && (1..=self.now).contains(&doubt.retry_until) {
             "the receiver may have forgotten the key, and would act again: ask it, and answer done or not-done".into()
         } else if !choices.contains(choice) {

@@ -64,7 +64,7 @@ impl JournalWriter<'_, '_> {
         }
     }
 
-    fn asks_about_restore(&self) -> bool {
+    pub(super) fn asks_about_restore(&self) -> bool {
         self.safeguards.declared.question().is_some_and(|question| question.id.is_none())
     }
 
@@ -77,6 +77,11 @@ impl JournalWriter<'_, '_> {
         }
         // A plain workflow passes this on to its children.
         self.safeguards.declared.may_have_run = true;
+        if self.safeguards.lost.is_some() {
+            // The receiver may have heard more than the archive has recorded.
+            self.doubt_record();
+            return true;
+        }
 
         // Before its first turn, any workflow may be a saga.
         let has_begun =
@@ -99,17 +104,17 @@ impl JournalWriter<'_, '_> {
         decision: &mut Decision,
         terms: &[(u32, Terms)],
     ) {
-        let declared = &mut self.safeguards.declared;
-        if !declared.may_have_run || !Clause::DoubtAfterRestore.holds() {
+        if !self.safeguards.declared.may_have_run || !Clause::DoubtAfterRestore.holds() {
             return;
         }
 
-        let is_allowed = |next: &PlannedOperation| {
-            declared.planned.iter().any(|allowed| allowed.identity() == next.identity())
+        let planned = planned_in(decision, terms);
+        let first = if self.is_catching_up() {
+            self.first_unrecorded(decision)
+        } else {
+            self.first_unconfirmed(&planned)
         };
-        let planned: Vec<_> =
-            planned_in(decision, terms).into_iter().skip_while(is_allowed).collect();
-        let Some(PlannedOperation { label: first, .. }) = planned.first() else { return };
+        let Some(first) = first else { return };
 
         // A decision that ends the saga has its cause only in that end.
         if let Some((_, Command::End(outcome))) = decision.starts.last() {
@@ -117,10 +122,37 @@ impl JournalWriter<'_, '_> {
         }
         decision.starts.retain(|(label, _)| label.id < first.id);
 
-        let text = format!(
-            "it may have got further before the restore, and its next operation is `{first}`"
-        );
-        declared.planned = planned;
+        let planned: Vec<_> =
+            planned.into_iter().filter(|next| next.label.id >= first.id).collect();
+        // The plan names an end with its result.
+        let next = planned.first().map(|next| &next.label).filter(|next| next.id == first.id);
+        let next = next.unwrap_or(&first);
+        if self.is_catching_up() {
+            self.leave_record(format!(
+                "it cannot catch up, because its next operation `{next}` differs from the record"
+            ));
+        } else {
+            self.ask_about_restore(format!(
+                "it may have got further before the restore, and its next operation is `{next}`"
+            ));
+        }
+        self.safeguards.declared.planned = planned;
+    }
+
+    fn first_unconfirmed(&self, planned: &[PlannedOperation]) -> Option<Label> {
+        let allowed = &self.safeguards.declared.planned;
+        let is_allowed = |next: &&PlannedOperation| {
+            allowed.iter().any(|allowed| allowed.identity() == next.identity())
+        };
+        planned.iter().find(|next| !is_allowed(next)).map(|next| next.label.clone())
+    }
+
+    /// Asks in place of any earlier question about a restore.
+    pub(super) fn ask_anew_about_restore(&mut self, text: String) {
+        let declared = &mut self.safeguards.declared;
+        declared.may_have_run = true;
+        declared.planned.clear();
+        declared.questions.retain(|question| question.id.is_some());
         self.ask_about_restore(text);
     }
 

@@ -125,10 +125,12 @@ impl JournalWriter<'_, '_> {
         self.call.emit_numbered(|_| Ok(Output::Effect(TURN.into(), turn)));
     }
 
-    /// There are none while a limit holds back the result of an operation that was in time, or while a saga asks.
+    /// There are none while a limit holds back the result of an operation that was in time, while a saga asks, or while
+    /// the record of its lost run says which of them have fired.
     fn timers(&self) -> impl Iterator<Item = (u64, u32)> {
-        let are_running =
-            self.safeguards.succeeded.is_empty() && self.safeguards.declared.question().is_none();
+        let are_running = self.safeguards.succeeded.is_empty()
+            && self.safeguards.declared.question().is_none()
+            && !self.is_catching_up();
         self.progress.open.iter().filter_map(move |(id, open)| match open {
             PendingOperation::Timer(due) if are_running => Some((*due, *id)),
             _ => None,

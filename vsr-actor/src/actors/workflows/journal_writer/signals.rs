@@ -24,6 +24,10 @@ impl JournalWriter<'_, '_> {
             return Err(Failure::overloaded("a limit that makes this workflow stuck"));
         }
 
+        if self.is_catching_up() {
+            self.doubt_record();
+        }
+
         // Code that has found no signal may be about to return. Nothing depends on that yet, so it finds this one.
         match self.safeguards.drain.take_if(|drain| drain.ended_at.is_some()) {
             Some(drain) => {
@@ -53,7 +57,8 @@ impl JournalWriter<'_, '_> {
 
     /// No timer is overdue while a saga waits for an operator, so input that arrives meanwhile is in time.
     pub(super) fn has_overdue_timer(&self) -> bool {
-        if self.is_held() || self.safeguards.declared.question().is_some() {
+        if self.is_held() || self.safeguards.declared.question().is_some() || self.is_catching_up()
+        {
             return false;
         }
         self.progress

@@ -108,10 +108,12 @@ impl Batch {
 
         match &self.change.action {
             BulkAction::AnswerRetry { note } => {
-                let counted = target.question.filter(|_| target.question == timeline.info.question);
-                let number = counted.ok_or(Miss::Skipped("asks another question by now"))?;
-                self.retry(&target.key, number, note).await
+                self.answer(target, &timeline, Choice::Retry, note).await
             }
+            BulkAction::AnswerCatchUp { note } => {
+                self.answer(target, &timeline, Choice::CatchUp, note).await
+            }
+            BulkAction::Question => self.question(&target.key).await,
             BulkAction::Cancel => self.cancel(&target.key).await,
             BulkAction::Signal { .. } if target.signal_wait != timeline.signal_wait => {
                 Err(Miss::Skipped("waits for another signal by now"))
@@ -139,10 +141,27 @@ impl Batch {
         Ok(timeline)
     }
 
-    async fn retry(&self, key: &str, question: u64, note: &str) -> Result<(), Miss> {
-        let answer =
-            OperatorAnswer::new(question, Choice::Retry).with_note(note).with_author(&self.author);
-        Ok(self.system.answer_saga(&self.change.name, key, answer).await?)
+    async fn answer(
+        &self,
+        target: &Target,
+        timeline: &Timeline,
+        choice: Choice,
+        note: &str,
+    ) -> Result<(), Miss> {
+        let counted = target.question.filter(|_| target.question == timeline.info.question);
+        let number = counted.ok_or(Miss::Skipped("asks another question by now"))?;
+
+        let answer = OperatorAnswer::new(number, choice).with_note(note).with_author(&self.author);
+        Ok(self.system.answer_saga(&self.change.name, &target.key, answer).await?)
+    }
+
+    async fn question(&self, key: &str) -> Result<(), Miss> {
+        let asking = self.system.question_saga(&self.change.name, key).await?;
+        if asking.is_empty() {
+            Err(Miss::Skipped("is no saga that a restore can concern"))
+        } else {
+            Ok(())
+        }
     }
 
     /// Unlike `cancel_workflow`, it gives up no step that may have succeeded. That is a decision about one workflow.

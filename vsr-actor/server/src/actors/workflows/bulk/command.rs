@@ -1,5 +1,6 @@
 //! The operator's side of a change to many workflows: counts them, asks, sends the batches, and reports.
 
+use super::rules::OWN_ANSWER;
 use crate::{
     AdminClient, Program,
     actors::{
@@ -26,6 +27,9 @@ use std::{
 
 /// The most workflows that one line names.
 const EXAMPLES_MAX: usize = 5;
+
+const ALL_SKIPPED: &str = "no saga continues, because none of those that ask can take this answer. `workflows attention` \
+    lists them, and `workflows show TYPE KEY` prints the answers that each takes";
 
 const REPEAT: &str = "A repeat changes no workflow twice, and selects those that match by then";
 
@@ -64,6 +68,11 @@ impl BulkCommand {
         process::run(program, Level::WARN, async {
             let plan = self.plan(program, client).await?;
             plan.skipped.print("skipped");
+            if plan.selected.count == 0
+                && plan.skipped.0.keys().any(|reason| reason.ends_with(OWN_ANSWER))
+            {
+                return Err(ALL_SKIPPED.into());
+            }
             if plan.selected.count == 0 {
                 print("no workflow to change\n");
                 return Ok(());
@@ -118,6 +127,8 @@ impl BulkCommand {
 
         let verb = match self.action {
             BulkAction::AnswerRetry { .. } => "answered retry for",
+            BulkAction::AnswerCatchUp { .. } => "answered catch-up for",
+            BulkAction::Question => "raised a question for",
             BulkAction::Cancel => "requested the cancellation of",
             BulkAction::Signal { .. } => "the signal has reached",
         };

@@ -8,11 +8,19 @@ use crate::actors::{
 };
 use vsr_actor::actors::workflows::{
     Timeline,
-    saga::{Question, QuestionKind},
+    saga::{Choice, Question, QuestionKind},
 };
 
 pub(super) const ENDED: &str = "has ended";
 pub(super) const GONE: &str = "has expired or was deleted";
+
+/// Ends each reason for which a saga that asks is skipped.
+pub(super) const OWN_ANSWER: &str = "needs its own answer";
+
+const CATCH_UP: &str = "Each saga repeats what the archive has recorded of it. It gets the recorded outcomes of its steps \
+    and its signals, and calls its actors again. If it then does anything else than in the lost group, it asks again.";
+
+const QUESTION: &str = "Each saga and its children ask before they act, until you answer `resume`, `completed` or `failed`.";
 
 const RETRY: &str = "Each saga runs its operation again, even after a cancellation: with the same key if the outcome is \
     unknown, and with a new one if it was not done. A saga with further questions asks the next one first.";
@@ -27,6 +35,7 @@ impl BulkAction {
         match self {
             _ if info.ended_at.is_some() => Some(ENDED),
             Self::AnswerRetry { .. } => reason_against_retry(timeline.question.as_ref()),
+            Self::AnswerCatchUp { .. } => reason_against_catching_up(timeline.question.as_ref()),
             Self::Cancel if info.committed => Some("has committed"),
             Self::Cancel if info.cancel_requested => Some("was cancelled before"),
             Self::Signal { .. } if info.is_saga && info.cause.is_some() => Some("has aborted"),
@@ -34,7 +43,7 @@ impl BulkAction {
             Self::Signal { .. } if timeline.signal_wait.is_none() => {
                 Some("waits for no signal now")
             }
-            Self::Cancel | Self::Signal { .. } => None,
+            Self::Question | Self::Cancel | Self::Signal { .. } => None,
         }
     }
 }
@@ -44,6 +53,8 @@ impl BulkChange {
     pub(super) fn consequence(&self) -> String {
         let effect = match &self.action {
             BulkAction::AnswerRetry { .. } => RETRY.into(),
+            BulkAction::AnswerCatchUp { .. } => CATCH_UP.into(),
+            BulkAction::Question => QUESTION.into(),
             BulkAction::Cancel => CANCELLATION.into(),
             BulkAction::Signal { value, .. } => format!(
                 "Each workflow gets the signal {}, unless it has had it with this idempotency key.",
@@ -65,5 +76,19 @@ fn reason_against_retry(question: Option<&Question>) -> Option<&'static str> {
             Some("cannot be retried safely, and needs its own answer")
         }
         Some(_) => None,
+    }
+}
+
+fn reason_against_catching_up(question: Option<&Question>) -> Option<&'static str> {
+    match question {
+        None => Some("asks no question"),
+        Some(question) if question.choices.contains(&Choice::CatchUp) => None,
+        Some(question)
+            if question.kind == QuestionKind::Restored
+                && !question.choices.contains(&Choice::Resume) =>
+        {
+            Some("waits for its parent or its lost start, or else needs its own answer")
+        }
+        Some(_) => Some("has no record that it can follow, and needs its own answer"),
     }
 }
