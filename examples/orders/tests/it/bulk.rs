@@ -23,7 +23,7 @@ fn counts_of(shop: &Shop, row: &str, keys: impl IntoIterator<Item: ToString>) ->
 }
 
 #[track_caller]
-fn assert_has(output: &str, text: &str) {
+pub(crate) fn assert_has(output: &str, text: &str) {
     assert!(output.contains(text), "{text:?} is missing from {output}");
 }
 
@@ -69,7 +69,7 @@ fn mistakes_and_other_answers_than_retry_change_nothing() {
     for choice in ["done", "not-done", "completed", "failed", "resume"] {
         let (_, output) =
             shop.run(&format!("workflows answer payout {choice} --status stuck --yes"));
-        assert_has(&output, "only retry can answer many");
+        assert_has(&output, "only retry and catch-up can answer many");
 
         let action = json!({ "answer-retry": { "note": "", "choice": choice } });
         let change = json!({ "name": "payout", "filter": { "status": [] }, "action": action });
@@ -100,16 +100,19 @@ impl Wire {
 }
 
 #[test]
-fn a_saga_whose_key_has_expired_is_not_counted_for_a_retry() {
+fn a_retry_fails_if_the_keys_of_all_sagas_have_expired() {
     let shop = Shop::new(1);
     let _server = shop.serve_in_process::<OwnTypes>(Actors::<OwnTypes>::workflows(()));
     shop.ok(r#"actors send wire 17 {"Start":null}"#);
     shop.await_question("wire 17");
 
-    assert_eq!(
-        shop.ok("workflows answer retry --status stuck --yes"),
-        "skipped 1 (cannot be retried safely, and needs its own answer): wire 17\nno workflow to change\n"
+    let (has_succeeded, output) = shop.run("workflows answer retry --status stuck --yes");
+    assert!(!has_succeeded, "{output}");
+    assert_has(
+        &output,
+        "skipped 1 (cannot be retried safely, and needs its own answer): wire 17\n",
     );
+    assert_has(&output, "no saga continues");
 }
 
 #[test]

@@ -36,6 +36,8 @@ mod questions;
 mod recovery;
 #[cfg(unix)]
 mod released;
+#[cfg(unix)]
+mod restoring;
 mod samples;
 #[cfg(unix)]
 mod shop;

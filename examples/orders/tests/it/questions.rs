@@ -101,10 +101,9 @@ fn restored_orders_are_held_and_one_that_has_shipped_meanwhile_is_settled() {
     assert_eq!(shop.ok("workflows release"), "released the sagas\n");
 
     let number = shop.await_question("order shipped");
-    assert_eq!(
-        shop.ok("workflows answer retry --status stuck --yes"),
-        "skipped 1 (asks after a restore, and needs its own answer): order shipped\nno workflow to change\n"
-    );
+    let (has_succeeded, output) = shop.run("workflows answer retry --status stuck --yes");
+    let skipped = "skipped 1 (asks after a restore, and needs its own answer): order shipped\n";
+    assert!(!has_succeeded && output.contains(skipped), "{output}");
 
     let receipt = r#"{"product":"desk","count":1,"cents":40000}"#;
     shop.ok(&format!("workflows answer order shipped {number} completed --value {receipt}"));

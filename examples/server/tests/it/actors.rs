@@ -34,7 +34,7 @@ impl Customer {
             .expect("it is ready");
     }
 
-    fn stock(&self, item: &str, added: u64) -> u64 {
+    pub(crate) fn stock(&self, item: &str, added: u64) -> u64 {
         let stock = self.system.actor::<Stock>(item);
         self.runtime.block_on(stock.request(StockMessage::Add(added))).expect("it is ready")
     }
@@ -237,6 +237,8 @@ fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type
     );
 }
 
+const WAY_TO_CONTINUE: &str = "`shop recovery continue` or `shop effects resume`";
+
 #[test]
 fn effects_are_held_after_a_restore() {
     let site = Site::new(SHOP);
@@ -247,14 +249,11 @@ fn effects_are_held_after_a_restore() {
     drop(original);
     let ports = site.ports[1];
     let flags = format!("--data restored --peer 7={}", ports.peer_address());
-    assert!(
-        site.ok(&format!("restore --from monday {flags}"))
-            .contains("then run `shop effects resume`")
-    );
+    assert!(site.ok(&format!("restore --from monday {flags}")).contains(WAY_TO_CONTINUE));
     fs::create_dir(site.directory.join("receipts")).expect("writable");
     let restored = site.serve(ports, &format!("--id 7 {flags}")).ready();
     let (customer, operator) = (Customer::of(&restored), Operator(&site, ports));
-    await_output(&[&restored], "then run `shop effects resume`");
+    await_output(&[&restored], WAY_TO_CONTINUE);
     restored.await_page("/metrics", "vsr_actor_effects_held{group=\"0\",replica=\"7\"} 1");
     restored.await_page("/live", "Effects are held");
 
@@ -278,7 +277,7 @@ fn effects_are_held_after_a_force() {
     replicas[0].await_page("/live", r#"["stock","1"]"#);
     drop(replicas);
     let advice = site.ok(&format!("force --data data-0 {} --yes", site.peer_flags()));
-    assert!(advice.contains("then run `shop effects resume`"), "{advice}");
+    assert!(advice.contains(WAY_TO_CONTINUE), "{advice}");
     let forced = site.start(0, "").ready();
     Customer::of(&forced).order("1", "pen");
     Operator(&site, forced.ports).await_effects(["held"]);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::{fs, path::PathBuf, process::Command};
 use vsr_test_support::{command, until};
 
-const KEY: &str = "0123456789abcdef0123456789abcdef";
+pub(crate) const KEY: &str = "0123456789abcdef0123456789abcdef";
 const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
 
 fn status(replica: &Process) -> Value {
@@ -18,7 +18,7 @@ fn status(replica: &Process) -> Value {
 }
 
 /// Waits until all that the replica has committed can be restored, and returns the state of its archive.
-fn archived(replica: &Process) -> Value {
+pub(crate) fn archived(replica: &Process) -> Value {
     until(|| {
         let status = status(replica);
         let op = &status["archive"]["restorable_op"];
@@ -45,7 +45,7 @@ fn json_lines(output: &str) -> Vec<Value> {
     output.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
-fn files_below(folder: PathBuf) -> Vec<PathBuf> {
+pub(crate) fn files_below(folder: PathBuf) -> Vec<PathBuf> {
     let Ok(children) = fs::read_dir(&folder) else { return vec![folder] };
     let mut files: Vec<_> = children.flat_map(|child| files_below(child.unwrap().path())).collect();
     files.sort();

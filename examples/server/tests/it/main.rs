@@ -17,6 +17,7 @@ mod handlers;
 mod mistakes;
 mod payments;
 mod process;
+mod restoring;
 mod settings;
 mod shell;
 #[path = "../../shop/actors.rs"]

@@ -18,7 +18,7 @@ pub(super) struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    /// Returns once all servers are ready, whatever the state of the archive.
+    /// Returns once all servers are ready. They found their group only if they can list the archive.
     pub(super) fn start(shop: &'a Shop, archive: &str, variables: &str) -> Self {
         let mut group = Self {
             shop,

@@ -100,6 +100,6 @@ impl<'a> Judge<'a> {
 }
 
 fn differences_at(group: &Group<'_>, op: u64, backup: &Snapshot) -> BTreeSet<String> {
-    group.restore("restored", &format!("--until {op}")).unwrap();
+    group.restore("restored", &format!("--exactly --until {op}")).unwrap();
     backup.differences(&Snapshot::restored_in(&group.shop.directory.join("restored")))
 }

@@ -133,7 +133,7 @@ fn a_wrong_setting_is_explained_and_the_group_keeps_committing() {
         let shop = Shop::new(3);
         shop.directory.write("other-ca.pem", with_authority([]).0);
         let correct = format!("{ALL_LOGS} {}", store.over_https());
-        let mut group = Group::start(&shop, &archive, &format!("{correct} {mistake}"));
+        let mut group = Group::start_with_records(&shop, &archive, &format!("{correct} {mistake}"));
         let load = Load::start(&shop);
 
         let errors = [
