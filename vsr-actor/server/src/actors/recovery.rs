@@ -59,7 +59,8 @@ pub(super) fn summary(stats: &Stats) -> String {
     };
 
     let mut lines = vec![data_end(restore), holds(stats)];
-    lines.extend(restore.archived.iter().flat_map(|archived| recorded(restore, archived)));
+    lines.extend(held_types(stats));
+    lines.extend(restore.archived.iter().flat_map(recorded));
     lines.push(match restore.unknown_since() {
         Some(time) => format!("Only your providers know what the lost group has sent them after {}.", exact(time)),
         None => "Effects and steps have waited for the archive, so it knows every request that a provider has received.".into(),
@@ -123,9 +124,17 @@ fn holds(stats: &Stats) -> String {
     }
 }
 
+/// An operator may have held these for another reason, and must not lose that hold without notice.
+fn held_types(stats: &Stats) -> Option<String> {
+    let names: Vec<_> = stats.held_effect_types.iter().map(|name| json::word(name)).collect();
+    (stats.effects_held_after_restore && !names.is_empty()).then(|| {
+        format!("An operator has also held the effects of type {}. `recovery continue` ends that hold too.", names.join(", "))
+    })
+}
+
 /// Describes the part of the archive that the restore has left out.
-fn recorded(restore: &LastRestore, archived: &Archived) -> Vec<String> {
-    if archived.end_time <= restore.data_end {
+fn recorded(archived: &Archived) -> Vec<String> {
+    if archived.end_op <= archived.cut_op {
         return vec!["The archive has nothing later.".into()];
     }
 

@@ -111,6 +111,7 @@ impl hooks::Sequel for Sequel {
             archive: horizon.archive,
             line: horizon.line,
             cut_op,
+            end_op: horizon.end_op,
             end_time: horizon.end_time,
             continued_sagas: 0,
             later_sagas: 0,

@@ -71,6 +71,8 @@ pub struct ActorLimits {
     /// have [`DiskLimits`] instead. The default is 256 MiB, which is about a million keys.
     pub idempotency_bytes_max: u64,
     /// How long an idempotency key is remembered at least. The default is one day.
+    ///
+    /// After a restore or a force, no key expires until this long after the holds have ended.
     #[serde(with = "humantime_serde")]
     pub idempotency_retention: Duration,
 }

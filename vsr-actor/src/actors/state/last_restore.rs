@@ -24,7 +24,9 @@ pub struct Archived {
     pub line: String,
     /// The last operation that was restored.
     pub cut_op: u64,
-    /// The time of the last operation that was read.
+    /// The last operation that was read.
+    pub end_op: u64,
+    /// Its time.
     pub end_time: u64,
     /// From this time on, receivers may have heard of work that the archive lacks. `None` if it lacks none.
     pub unknown_since: Option<u64>,

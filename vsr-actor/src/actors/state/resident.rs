@@ -118,9 +118,14 @@ impl ResidentState {
     pub(in crate::actors) fn keys_stay_until(&self) -> u64 {
         match self.sagas.resumed_at {
             None => 0,
-            Some(_) if self.holds_sagas() => u64::MAX,
+            Some(_) if self.holds_work() => u64::MAX,
             Some(time) => time.saturating_add(nanoseconds(self.limits.idempotency_retention)),
         }
+    }
+
+    /// Whether an operator must end the hold after a restore. In a group without effects and sagas, none ever does.
+    fn holds_work(&self) -> bool {
+        self.holds_sagas() || self.effects.is_restored && self.effects.pending.len() > 0
     }
 
     /// Whether there are sagas that an operator must release.

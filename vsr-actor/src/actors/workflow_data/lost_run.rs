@@ -49,7 +49,7 @@ pub(in crate::actors) enum Stage {
     AwaitsStart,
     Asks,
     CatchesUp,
-    /// It has tried to catch up, and has left the record.
+    /// It has left the record, or an operator has resumed it. A step with a recorded key still gets the recorded answer.
     HasLeft,
 }
 
@@ -61,6 +61,13 @@ pub(in crate::actors) enum Origin {
     Parent(ActorId),
     /// A handler, whose other changes are lost.
     Actor,
+}
+
+/// A step that a lost run has begun.
+pub(in crate::actors) enum RecordedStep {
+    Answered(Encoded),
+    /// It may have reached its receiver, but the record has no answer.
+    Unanswered,
 }
 
 /// Tells a workflow of its lost runs. A restore sends it before the group starts.
@@ -90,6 +97,21 @@ impl LostRun {
     pub(in crate::actors) fn has_acted(&self) -> bool {
         entries(&self.journal).flatten().any(|(_, entry)| {
             matches!(entry, Entry::Issued(Label { kind: Kind::Step | Kind::Child, .. }))
+        })
+    }
+
+    /// Returns what is known about the step with this name and number, which make its key.
+    pub(in crate::actors) fn step(&self, name: &str, number: u64) -> Option<RecordedStep> {
+        let Trail { operations, mut outcomes, .. } = Trail::of(&self.journal);
+        let has_key = |Identity { label, number: own, .. }: &&Identity| {
+            label.kind == Kind::Step && label.name == name && *own == number
+        };
+
+        // A repeat after an unknown outcome has the same key.
+        let last = operations.values().rfind(has_key)?;
+        Some(match outcomes.remove(&last.label.id) {
+            Some(Ok(value)) if !value.is_empty() => RecordedStep::Answered(value),
+            _ => RecordedStep::Unanswered,
         })
     }
 

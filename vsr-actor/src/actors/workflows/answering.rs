@@ -84,8 +84,10 @@ impl ActorSystem {
         Ok(asking)
     }
 
-    /// Ends the hold of sagas after a restore or a force, and returns whether any were held. First redeliver the
-    /// signals and updates since the backup, and [question](Self::question_saga) the sagas that have gone on since then.
+    /// Ends the hold of sagas after a restore or a force, and returns whether any were held.
+    ///
+    /// A saga that an archive has [recorded](super::saga::Question::recorded) asks by itself. For the time that no archive
+    /// covers, first redeliver the signals and updates, and [question](Self::question_saga) the sagas that have gone on.
     ///
     /// # During the hold
     /// A held saga runs no code, and its steps and timers wait. Resuming the effects does not end

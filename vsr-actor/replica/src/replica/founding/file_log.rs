@@ -1,8 +1,13 @@
 //! The methods of `FileLog` that create a group of one: from a surviving replica, a backup or a given state.
 
-use super::{Founder, Source};
+use super::{Founder, Source, in_background};
 use crate::{Config, FileLog, ReplicaError, StateMachine, StorageError, storage::failed_at};
-use std::{fs, ops::ControlFlow, path::Path};
+use std::{
+    fs,
+    future::ready,
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+};
 use vsr_core::{ClusterId, Record, ReplicaId};
 
 impl FileLog {
@@ -118,7 +123,8 @@ impl FileLog {
             Ok((source, cluster))
         };
 
-        self.create_group(read, Founder::with_usual_memory(machine, replica)).await
+        let founder = Founder::with_usual_memory(machine, replica);
+        self.create_group(|scratch| ready(read(&scratch)), founder).await
     }
 
     /// For `vsr-server`: like [`force_from`](Self::force_from), but `cluster` may be that of the copy. The caller has
@@ -131,9 +137,16 @@ impl FileLog {
         cluster: ClusterId,
         machine: M,
     ) -> Result<Record, ReplicaError> {
-        let read = |scratch: &Path| {
-            let (restored, description) = Self::read_copy(from, scratch)?;
-            Ok((Source { is_copy: true, ..Source::new(restored, description, from)? }, cluster))
+        // A server answers its probes meanwhile, so the file is read on another thread.
+        let from = from.to_owned();
+        let read = |scratch: PathBuf| {
+            in_background(move || {
+                let (restored, description) = Self::read_copy(&from, &scratch)?;
+                Ok((
+                    Source { is_copy: true, ..Source::new(restored, description, &from)? },
+                    cluster,
+                ))
+            })
         };
         self.create_group(read, Founder::with_usual_memory(machine, replica)).await
     }
@@ -172,20 +185,20 @@ impl FileLog {
         core.version = M::VERSION;
         core.can_log_results = M::RESULT_HOOKS.is_some();
         let founder = Founder::with_usual_memory(machine, replica);
-        self.create_group(|_| Ok((Source::empty(&core), config.cluster)), founder).await
+        self.create_group(|_| ready(Ok((Source::empty(&core), config.cluster))), founder).await
     }
 
     /// Creates a group in a directory that holds no replica. `read` gets a directory for temporary files.
-    async fn create_group(
+    async fn create_group<F: Future<Output = Result<(Source, ClusterId), ReplicaError>>>(
         &self,
-        read: impl FnOnce(&Path) -> Result<(Source, ClusterId), ReplicaError>,
+        read: impl FnOnce(PathBuf) -> F,
         founder: Founder,
     ) -> Result<Record, ReplicaError> {
         let was_interrupted = self.is_interrupted();
         // The mark comes first, because reading a large backup takes long enough to be interrupted.
         let replacement = self.begin_in_empty_directory()?;
         let log = replacement.log();
-        let (source, cluster) = match read(log.directory()) {
+        let (source, cluster) = match read(log.directory().into()).await {
             Ok(source) => source,
             Err(error) => {
                 if !was_interrupted {

@@ -136,6 +136,16 @@ pub(crate) fn check_version(
     if is_foreign { Err(StartError::CannotLogResults.into()) } else { Ok(()) }
 }
 
+async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let mut job = Job::start(work);
+    job.done().await;
+    match job.take().flatten() {
+        Some(outcome) => outcome,
+        // The runtime is shutting down, and will drop this task.
+        None => pending().await,
+    }
+}
+
 async fn found(
     Source { mut remains, entries, description, engine_set, continuation, is_copy }: Source,
     Founder { mut machine, replica, memory_bytes }: Founder,
@@ -160,7 +170,7 @@ async fn found(
     let replay = Replay::new(continuation, memory_bytes);
     let budget = crate::Config { actor_memory_bytes: memory_bytes, ..crate::Config::default() };
 
-    let mut job = Job::start(move || {
+    let write = in_background(move || {
         let types = machine.types().clone();
         let state = remains.snapshot().map(|snapshot| snapshot.state());
         let version = remains.record().membership.as_ref().map(|membership| membership.version);
@@ -206,12 +216,7 @@ async fn found(
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });
 
-    job.done().await;
-    let Some(Some(write)) = job.take() else {
-        // The runtime is shutting down, and will drop this task.
-        return pending().await;
-    };
-    let write = write?;
+    let write = write.await?;
     let record = write
         .record
         .as_deref()

@@ -111,7 +111,27 @@ async fn open_line(
     let cut = catalog
         .resolve(restore.until)
         .map_err(|error| refused(format!("{error} in --restore-until")))?;
+    if is_before_own_log(&catalog, cut) {
+        return Err(refused(format!(
+            "--restore-until is {cut}, but line {} was begun by a restore, and has no change of its own until then. So \
+             the setting is probably left from that restore, and would drop all that has happened since. Remove it to \
+             restore the line's end. To go back to that moment again, give the number of an operation from `archive list`",
+            catalog.line
+        )));
+    }
     Ok(ArchivedLine { archive, location, catalog, cut, has_later_line })
+}
+
+/// The first base of a restored group has the time of the old data, so the time of that restore reaches its line too.
+fn is_before_own_log(catalog: &Catalog, cut: Cut) -> bool {
+    /// A restore or a force skips this many op-numbers.
+    const FIRST_RESTORED_OP: u64 = 1 << 40;
+
+    let Some(first) = catalog.bases.first().map(|base| base.end) else { return false };
+    let bases = catalog.bases.iter().map(|base| base.end);
+    let mut ends = bases.chain(catalog.chunks.iter().map(|chunk| chunk.end));
+    let has_own_change = ends.any(|end| end.op > first.op && cut.follows(end));
+    matches!(cut, Cut::Time(_)) && first.op >= FIRST_RESTORED_OP && !has_own_change
 }
 
 /// Lists the lines that can be restored. The one that was written last comes last.

@@ -290,8 +290,7 @@ impl JournalWriter<'_, '_> {
     }
 
     fn request_step_with(&mut self, id: u32, next: Option<NextTurn>) {
-        // The record of the lost run may have its outcome.
-        if !self.is_catching_up() {
+        if self.safeguards.lost.is_none() || !self.leave_to_record(id) {
             self.send_step(id, next);
         }
     }

@@ -3,7 +3,10 @@
 use super::{JournalWriter, Starter};
 use crate::actors::{
     model::{Encoded, clauses::Clause},
-    workflow_data::lost_run::{LossNotice, LostRun, LostRuns, Origin, Stage},
+    workflow_data::{
+        lost_run::{LossNotice, LostRun, LostRuns, Origin, RecordedStep, Stage},
+        stored::PendingOperation,
+    },
 };
 
 const RAN_AGAIN: &str = "another run under its key has reached a receiver, and a restore has lost that run: \
@@ -76,6 +79,36 @@ impl JournalWriter<'_, '_> {
         if self.stage() == Some(Stage::Dormant) && Clause::AskUnderLostKey.holds() {
             self.ask_about_lost_runs(Stage::Asks, "has the key of a saga that a restore has lost");
         }
+    }
+
+    /// Returns whether a step need not be sent now, because a lost run has its outcome or may have it.
+    pub(super) fn leave_to_record(&mut self, id: u32) -> bool {
+        if self.is_catching_up() {
+            return true;
+        }
+
+        let seed = self.safeguards.seed;
+        let Some(PendingOperation::Step { name, number, effect: None, .. }) = self.open(id) else {
+            return false;
+        };
+        let (name, number) = (name.clone(), *number);
+        let runs = self.safeguards.lost.iter().flat_map(|lost| &lost.runs);
+        let recorded = runs.filter(|run| run.seed == seed).find_map(|run| run.step(&name, number));
+
+        match recorded {
+            Some(RecordedStep::Answered(value)) => {
+                self.done(id, Ok(value));
+                return true;
+            }
+            Some(RecordedStep::Unanswered) => _ = self.safeguards.repeats.insert(id),
+            None => {}
+        }
+        false
+    }
+
+    /// Whether a step whose deadline has passed may still get an outcome that was in time.
+    pub(super) fn suspends_deadlines(&self) -> bool {
+        self.safeguards.lost.is_some() && (self.asks_about_restore() || self.is_catching_up())
     }
 
     /// Forgets the lost runs once their saga has ended or is deleted. Dormant ones are meant for a later saga.

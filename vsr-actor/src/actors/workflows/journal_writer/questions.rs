@@ -7,6 +7,7 @@ use crate::actors::{
         control::{Decision, encoded},
         declarations::{OpenQuestion, Proposal},
         journal::{Entry, Outcome, is_err},
+        lost_run::Stage,
         question::{Choice, Doubt, OperatorAnswer, Ruling},
         stored::Stuck,
     },
@@ -63,7 +64,7 @@ impl JournalWriter<'_, '_> {
             Choice::Resume => {
                 self.safeguards.declared.may_have_run = false;
                 self.safeguards.declared.planned.clear();
-                self.close_lost_runs();
+                self.enter(Stage::HasLeft);
                 Ruling::Retry
             }
             Choice::CatchUp => {

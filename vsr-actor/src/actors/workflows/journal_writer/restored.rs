@@ -77,9 +77,10 @@ impl JournalWriter<'_, '_> {
         }
         // A plain workflow passes this on to its children.
         self.safeguards.declared.may_have_run = true;
-        if self.safeguards.lost.is_some() {
-            // The receiver may have heard more than the archive has recorded.
-            self.doubt_record();
+
+        // The receiver may have heard more than the archive has recorded.
+        self.doubt_record();
+        if self.is_catching_up() {
             return true;
         }
 

@@ -61,6 +61,10 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn enforce_deadlines(&mut self) {
+        if self.suspends_deadlines() {
+            return;
+        }
+
         // The timer fires again for the rest.
         let count = (self.call.limits.outputs_max / 4).max(1) as usize;
         let is_late =

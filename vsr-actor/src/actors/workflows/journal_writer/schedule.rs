@@ -72,7 +72,8 @@ impl JournalWriter<'_, '_> {
     fn set_timer(&mut self) {
         let retry_at = self.progress.stuck.as_ref().and_then(|stuck| stuck.retry_at);
         let timers = self.timers().map(|(due, _)| due);
-        let deadline = self.safeguards.declared.next_deadline();
+        let deadline =
+            self.safeguards.declared.next_deadline().filter(|_| !self.suspends_deadlines());
         let others = [deadline, retry_at, self.expires_at(), self.safeguards.inbox.next_expiry()];
         let wake_at = timers.chain(others.into_iter().flatten()).min();
         if mem::replace(&mut self.progress.wake_at, wake_at) == wake_at {
