@@ -1,4 +1,4 @@
-"""Takes each deployment through an order and a backup. Run it with `check`."""
+"""Takes each deployment through an order, a backup and a restore. Run it with `check`."""
 
 import itertools
 import json
@@ -10,15 +10,18 @@ import subprocess
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 from cluster import Pod, get, start_control_plane
 from kubelet import Kubelet
-from sandbox import HOSTS, REPOSITORY, Container, Site, commands_under, instruction, make_network, make_root, replace_in, run, until
+from sandbox import HOSTS, Container, Site, commands_under, instruction, make_network, make_root, replace_in, run, until
 
 SERVERS = HOSTS[:3]
+ARCHIVE = "/var/lib/orders-archive"
+CONFIGURATION = "docker-compose config --format json"
 
 
 def setUpModule() -> None:
@@ -51,6 +54,11 @@ def await_receipt(caller: Container, host: str) -> None:
 
 def assert_backup(job: Container) -> None:
     until(lambda: "digest" in job.run("sh", "-c", "orders verify /var/backups/orders/*.backup"))
+
+
+def await_archive(server: Container) -> None:
+    """Waits until the archive has the completed order, because the checks kill their servers."""
+    until(lambda: "completed" in server.run("orders", "archive", "history", "order", "17", "--from", ARCHIVE))
 
 
 def read_settings(file: Path) -> dict[str, str]:
@@ -100,11 +108,12 @@ class Kubernetes(Deployment):
             run("kubectl", "create", "job", "backup", "--from=cronjob/orders-backup")
             until(lambda: self.run_job("backup"))
 
+            await_archive(pods[0].container)
             self.restore()
             self.force()
 
-    def start_servers(self, count: int = 3) -> list[Pod]:
-        pods = [Pod(self.site, self.image, f"statefulset.kubernetes.io/pod-name={name}") for name in SERVERS[:count]]
+    def start_servers(self) -> list[Pod]:
+        pods = [Pod(self.site, self.image, f"statefulset.kubernetes.io/pod-name={name}") for name in SERVERS]
         for pod in pods:
             if pod.container.name not in self.site.processes:
                 self.site.start(pod.container.name, pod.container.wrap(pod.command))
@@ -122,28 +131,25 @@ class Kubernetes(Deployment):
         return job.container.run(*job.command)
 
     def restore(self) -> None:
-        self.site.shell(commands_under("deployment.md", "Restore")[0])
+        *stop, start = commands_under("deployment.md", "Restore")[0].splitlines()
+        self.site.shell("\n".join(stop))
         self.stop_servers()
-        [cluster] = re.findall(r"new group is cluster-(\d+)", self.run_job("orders-restore"))
 
-        settings = self.site.files / "kubernetes/settings.yaml"
-        replace_in(settings, '"1"', f'"{cluster}"')
-        replace_in(settings, '"false"', '"true"')
-        self.site.shell(commands_under("deployment.md", "Restore")[1])
-        self.start_servers(1)[0].await_probe("readinessProbe")
+        self.site.shell(start)
+        pods = self.start_servers()
+        for pod in pods:
+            pod.await_probe("readinessProbe")
 
-        self.site.shell("kubectl apply -k kubernetes")
-        self.admit_the_others()
+        script = commands_under("recovery.md", "All disks are gone")[1].replace("\n", " --cacert secrets/ca.crt\n")
+        self.assertIn("effects and sagas continue", pods[0].container.run("sh", "-ec", script))
+        await_receipt(pods[0].container, "orders-2.orders")
 
     def force(self) -> None:
         self.site.shell("kubectl scale statefulset orders --replicas=0")
         self.stop_servers()
         self.site.shell("kubectl delete pvc data-orders-1 data-orders-2")
 
-        job = self.site.files / "kubernetes/restore/job.yaml"
-        replace_in(job, "orders restore .*", re.findall("`(orders force .*)`", (REPOSITORY / "docs/deployment.md").read_text())[0])
-        replace_in(job, "orders-restore", "orders-force")
-        run("kubectl", "apply", "-f", job)
+        self.site.shell("kubectl apply -f kubernetes/force.yaml")
         self.assertIn("is now a group of one", self.run_job("orders-force"))
 
         self.site.shell("kubectl scale statefulset orders --replicas=3")
@@ -152,8 +158,8 @@ class Kubernetes(Deployment):
     def admit_the_others(self) -> None:
         pods = self.start_servers()
         first = pods[0].container
+        script = commands_under("recovery.md", "Force a survivor")[0].rstrip(" ").replace("\n", " --cacert secrets/ca.crt\n")
         first.environment |= {"PEER_1": "orders-1.orders:7400", "PEER_2": "orders-2.orders:7400"}
-        script = commands_under("recovery.md", "Restore a backup")[1].replace("\n", " --cacert secrets/ca.crt\n")
         until(lambda: first.run("sh", "-ec", script))
 
         for pod in pods:
@@ -246,7 +252,7 @@ class Compose(Deployment):
     def test_compose(self) -> None:
         with Site() as self.site:
             self.image = self.site.make_image()
-            services = json.loads(self.site.shell("docker-compose config --format json"))["services"]
+            services = json.loads(self.site.shell(CONFIGURATION))["services"]
             containers = {name: self.container(name, service) for name, service in services.items()}
 
             def start(name: str) -> None:
@@ -267,6 +273,18 @@ class Compose(Deployment):
             self.site.kill("orders-2")
             shutil.rmtree(self.site.directory / "volume-data-2/data")
             start("orders-2")
+            await_receipt(containers["backup"], "orders-2")
+
+            await_archive(containers["orders-0"])
+            for number, name in enumerate(SERVERS):
+                self.site.kill(name)
+                shutil.rmtree(self.site.directory / f"volume-data-{number}")
+
+            restore = commands_under("deployment.md", "Compose")[1].splitlines()[-1]
+            services = json.loads(self.site.shell(restore.replace("docker compose up --wait", CONFIGURATION)))["services"]
+            for name in SERVERS:
+                containers[name] = self.container(name, services[name])
+                start(name)
             await_receipt(containers["backup"], "orders-2")
 
     def container(self, name: str, service: Any) -> Container:
@@ -290,9 +308,7 @@ class Systemd(Deployment):
             roots = [self.install(site, number) for number in range(3)]
             self.serve_provider(site, roots)
 
-            for root in roots:
-                server, command = self.unit(root, "orders")
-                site.start(root.name, server.wrap(command))
+            self.start_servers(site, roots)
             job, command = self.unit(roots[0], "orders-backup")
             ship_order(job, "orders-1")
 
@@ -300,12 +316,31 @@ class Systemd(Deployment):
             job.run("KEEP=1", *command)
             assert_backup(job)
 
+            self.restore(site, roots)
+            for name in SERVERS:
+                until(partial(job.run, "curl", "-fsS", "--cacert", "secrets/ca.crt", f"https://{name}:8400/readyz"))
+            await_receipt(job, "orders-2")
+
             token = job.run("cat", "secrets/admin.token").strip()
             admins = ",".join(f"{name}:8400" for name in SERVERS)
             job.run(f"VSR_ADMIN_TOKEN={token}", "orders", "members", "remove", "2", "--cacert", "secrets/ca.crt", "--admin", admins)
             unit = read_settings(roots[2] / "etc/systemd/system/orders.service")
             self.assertFalse(is_restarted(unit, site.processes["orders-2"].wait(60)))
             self.assertEqual([is_restarted(unit, code) for code in [1, 2, 78]], [True, False, False])
+
+    def start_servers(self, site: Site, roots: list[Path]) -> None:
+        for root in roots:
+            server, command = self.unit(root, "orders")
+            site.start(root.name, server.wrap(command))
+
+    def restore(self, site: Site, roots: list[Path]) -> None:
+        await_archive(self.unit(roots[0], "orders")[0])
+        for root in roots:
+            site.kill(root.name)
+            shutil.rmtree(root / "var/lib/orders/data")
+            with open(root / "etc/orders/orders.env", "a") as settings:
+                settings.write(f"ORDERS_RESTORE_FROM={ARCHIVE}\n")
+        self.start_servers(site, roots)
 
     def install(self, site: Site, number: int) -> Path:
         root = site.directory / SERVERS[number]
@@ -327,6 +362,9 @@ class Systemd(Deployment):
         environment = dict(re.findall(r"(\w+)=(\S*)", unit.get("Environment", "")))
         if "EnvironmentFile" in unit:
             environment |= read_settings(root / unit["EnvironmentFile"][1:])
-        writable = unit.get("ReadWritePaths") or f"/var/lib/{unit['StateDirectory']}"
-        mounts = [(root / writable[1:], writable, False)]
+        writable = unit.get("ReadWritePaths", "").split()
+        if "StateDirectory" in unit:
+            writable.append(f"/var/lib/{unit['StateDirectory']}")
+        # All machines mount the archive of the first.
+        mounts = [((root.with_name(SERVERS[0]) if path == ARCHIVE else root) / path[1:], path, False) for path in writable]
         return Container(root.name, root, user, [group], unit["WorkingDirectory"], environment, mounts), unit["ExecStart"].split()

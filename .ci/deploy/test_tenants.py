@@ -5,9 +5,10 @@ import re
 import shlex
 import shutil
 import unittest
+from datetime import UTC, datetime
 
 from cluster import Pod, get, start_control_plane
-from sandbox import REPOSITORY, Container, Site, commands_under, make_network, replace_in, run, until
+from sandbox import REPOSITORY, Container, Site, commands_under, make_network, run, until
 from services import Services
 
 GROUPS = ["east", "west"]
@@ -34,17 +35,19 @@ class Tenants(unittest.TestCase):
 
             for group in GROUPS:
                 run("kubectl", "-n", group, "create", "job", "backup", "--from=cronjob/orders-backup")
-            self.run_job("east", "backup")
+                self.run_job(group, "backup")
 
-            # The backup of west has Bob's account, but none of his transfers.
+            # West is rewound to when it had Bob's account, but none of his transfers.
             self.call(transfer.split("\n\n")[0])
-            self.run_job("west", "backup")
+            history = "kubectl -n west exec orders-0 -- tenants archive history account globex/bob --from /var/lib/orders-archive"
+            until(lambda: "cents" in self.shell(history))
+            moment = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
             self.call(transfer)
             self.assertEqual(self.balances(), [700, 300])
             self.transfer("globex/bob/1", "acme/ada", 100)
             self.assertEqual(self.balances(), [800, 200])
 
-            self.restore_west()
+            self.rewind_west(moment)
             self.assertEqual(self.balances(), [800, 0])
             self.reconcile()
             self.assertEqual(self.balances(), [800, 200])
@@ -113,30 +116,24 @@ class Tenants(unittest.TestCase):
         until(lambda: self.request("transfer/start", key, "--json", json.dumps(body)))
         until(lambda: json.loads(self.request("transfer/result", key)) == body)
 
-    def restore_west(self) -> None:
-        stop, start_first, start_others, admit = commands_under(RUNBOOK, "Restore a group")[:4]
-        self.site.shell(stop)
+    def rewind_west(self, moment: str) -> None:
+        *stop, start = commands_under(RUNBOOK, "Restore a group")[0].splitlines()
+        self.site.shell("\n".join(stop))
         until(lambda: not get("pods", "-n", "west", "-l", "app=orders")["items"])
         for number in range(3):
             self.site.kill(f"west-orders-{number}")
-        [cluster] = re.findall(r"new group is cluster-(\d+)", self.run_job("west", "orders-restore"))
 
-        overlay = self.site.files / "west/kustomization.yaml"
-        replace_in(overlay, '"2"', f'"{cluster}"')
-        replace_in(overlay, '"false"', '"true"')
-        self.site.shell(f"CLUSTER_ID={cluster}\n{start_first}")
-        self.start(self.servers("west", range(1)))
-        self.services.pods["west-orders-0"].await_probe("readinessProbe")
-
-        self.site.shell(start_others)
-        self.start(self.servers("west", range(1, 3)))
-        until(lambda: self.shell(admit))
+        self.site.shell(f"kubectl -n west set env statefulset orders TENANTS_RESTORE_UNTIL={moment}\n{start}")
+        pods = self.servers("west", range(3))
+        self.start(pods)
+        for pod in pods:
+            pod.await_probe("readinessProbe")
 
     def reconcile(self) -> None:
         """Runs the repair twice, because an operator may have to."""
-        credits, debits = commands_under(RUNBOOK, "Reconcile")[:2]
+        script = "".join(commands_under(RUNBOOK, "Reconcile"))
         for _ in range(2):
-            until(lambda: self.shell(credits + debits))
+            until(lambda: self.shell(script))
             self.assertIn('"cents":100', self.request("transfer/result", "globex/bob/1"))
 
     def kill_first_pods(self) -> None:

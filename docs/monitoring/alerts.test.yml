@@ -20,6 +20,24 @@ tests:
         exp_samples:
           - { labels: '{alertname="VsrNoPrimary", job="kv", cluster="2"}', value: 1 }
 
+  - name: namespaces keep clusters with one id apart
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", namespace="healthy", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", namespace="leaderless", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", namespace="down", instance="c", group="0", replica="0"}', values: 1x4 stale }
+      - { series: 'vsr_transport_info{job="kv", namespace="healthy", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", namespace="leaderless", instance="b", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", namespace="down", instance="c", cluster="1", replica="0"}', values: 1x4 stale }
+      - { series: 'vsr_is_primary{job="kv", namespace="healthy", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", namespace="leaderless", instance="b", group="0", replica="0"}', values: 0x20 }
+    promql_expr_test:
+      - expr: group by (alertname, namespace, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="VsrAllReplicasDown", namespace="down", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrNoPrimary", namespace="leaderless", cluster="1"}', value: 1 }
+
   - name: jobs keep clusters apart without the TCP transport
     interval: 1m
     input_series:

@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. Scrape all replicas of a cluster in the same job; several clusters may share one.
+# If they have the same cluster id, give their targets different labels `namespace`, as a PodMonitor does.
 # docs/runbooks.md has a runbook for each alert. alerts.test.yml tests every rule.
 groups:
   - name: vsr
@@ -7,16 +8,16 @@ groups:
       # lack vsr_transport_info.
       - record: vsr:instance_cluster
         expr: >
-          topk by (job, instance) (1, group by (job, instance, cluster) (vsr_transport_info or vsr_transport_connected))
-          or on (job, instance) group by (job, instance, cluster) (vsr_up)
+          topk by (job, namespace, instance) (1, group by (job, namespace, instance, cluster) (vsr_transport_info or vsr_transport_connected))
+          or on (job, namespace, instance) group by (job, namespace, instance, cluster) (vsr_up)
 
       # Replicas that are down export nothing, so the other rules do not fire. A cluster is remembered for
       # a day: silence this alert when you retire one. The last line also covers a cluster that was never
       # scraped, if the job has "vsr" in its name.
       - alert: VsrAllReplicasDown
         expr: >
-          (group by (job, cluster) (last_over_time(vsr:instance_cluster[1d])) unless group by (job, cluster) (vsr:instance_cluster))
-          or on (job) max by (job) (up{job=~".*vsr.*"}) == 0
+          (group by (job, namespace, cluster) (last_over_time(vsr:instance_cluster[1d])) unless group by (job, namespace, cluster) (vsr:instance_cluster))
+          or on (job, namespace) max by (job, namespace) (up{job=~".*vsr.*"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -32,7 +33,7 @@ groups:
           description: All replicas are down, or none is scraped.
 
       - alert: VsrNoPrimary
-        expr: sum by (job, cluster, group) (vsr_is_primary * on (job, instance) group_left (cluster) vsr:instance_cluster) == 0
+        expr: sum by (job, namespace, cluster, group) (vsr_is_primary * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -41,7 +42,7 @@ groups:
 
       # Groups of one or two voters never tolerate a failure.
       - alert: VsrNoFaultTolerance
-        expr: min by (job, cluster, group) ((vsr_tolerated_failures and vsr_voters >= 3) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 0
+        expr: min by (job, namespace, cluster, group) ((vsr_tolerated_failures and vsr_voters >= 3) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 0
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -50,7 +51,7 @@ groups:
 
       # A group of three voters may keep one learner at another site.
       - alert: VsrLearnerWaits
-        expr: max by (job, cluster) (((vsr_learners > 0 and on (job, instance) vsr_voters < 3) or vsr_learners > 1) * on (job, instance) group_left (cluster) vsr:instance_cluster)
+        expr: max by (job, namespace, cluster) (((vsr_learners > 0 and on (job, namespace, instance) vsr_voters < 3) or vsr_learners > 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster)
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -61,11 +62,11 @@ groups:
       # for a group without a primary, or whose primary lacks the setting.
       - record: vsr:archive_lag
         expr: >
-          max by (job, cluster) ((vsr_archive_lag_seconds and on (job, instance) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster)
-          or min by (job, cluster) (vsr_archive_lag_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster)
+          max by (job, namespace, cluster) ((vsr_archive_lag_seconds and on (job, namespace, instance) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster)
+          or min by (job, namespace, cluster) (vsr_archive_lag_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster)
 
       - record: vsr:archive_end
-        expr: max by (job, cluster) (vsr_archive_restorable_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster) (vsr_archive_restorable_timestamp_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
 
       # The last operation of an idle group is old, although its archive is current.
       - record: vsr:archived_until
@@ -84,8 +85,8 @@ groups:
       - alert: VsrArchiveFailing
         expr: >
           vsr_archive_failing == 1
-          or (group by (job, instance, replica) (vsr_up == 1) unless on (job, instance) vsr_archive_failing)
-          and on (job, instance) (vsr:instance_cluster and on (job, cluster) vsr:archive_lag)
+          or (group by (job, namespace, instance, replica) (vsr_up == 1) unless on (job, namespace, instance) vsr_archive_failing)
+          and on (job, namespace, instance) (vsr:instance_cluster and on (job, namespace, cluster) vsr:archive_lag)
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -95,7 +96,7 @@ groups:
       # The gauge is 0 before the first proof, which follows the first base.
       - alert: VsrArchiveUnproved
         expr: >
-          time() - max by (job, cluster) (vsr_archive_proof_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster) > 2 * 86400
+          time() - max by (job, namespace, cluster) (vsr_archive_proof_timestamp_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 2 * 86400
           and vsr:archive_end
         for: 1h
         labels: { severity: warning }
@@ -112,13 +113,13 @@ groups:
 
       # A restarted server has forgotten its last backup, so Prometheus remembers it.
       - record: vsr:last_backup
-        expr: max by (job, cluster) (vsr_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster)
+        expr: max by (job, namespace, cluster) (vsr_last_backup_timestamp_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster)
 
       # A new cluster has the same time for its first backup. An archive counts as a backup.
       - alert: VsrBackupOld
         expr: >
-          group by (job, cluster) (vsr:instance_cluster)
-          and group by (job, cluster) (last_over_time(vsr:instance_cluster[1d] offset 26h))
+          group by (job, namespace, cluster) (vsr:instance_cluster)
+          and group by (job, namespace, cluster) (last_over_time(vsr:instance_cluster[1d] offset 26h))
           unless time() - max_over_time(vsr:last_backup[26h]) < 26 * 3600
           unless time() - max_over_time(vsr:archived_until[26h]) < 26 * 3600
         for: 5m
@@ -129,8 +130,8 @@ groups:
 
       - alert: VsrWorkflowsFail
         expr: >
-          sum by (job, cluster, workflow) (increase(vsr_workflows_failed_total[15m]) * on (job, instance) group_left (cluster) vsr:instance_cluster) >= 10
-          > sum by (job, cluster, workflow) (increase(vsr_workflows_completed_total[15m]) * on (job, instance) group_left (cluster) vsr:instance_cluster)
+          sum by (job, namespace, cluster, workflow) (increase(vsr_workflows_failed_total[15m]) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) >= 10
+          > sum by (job, namespace, cluster, workflow) (increase(vsr_workflows_completed_total[15m]) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster)
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -138,7 +139,7 @@ groups:
           description: The command `workflows list --status failed` names them, and `workflows show` has the error of each.
 
       - alert: VsrLinkMissing
-        expr: max by (job, cluster, group, link) (vsr_link_missing * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        expr: max by (job, namespace, cluster, group, link) (vsr_link_missing * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -193,7 +194,7 @@ groups:
           description: Clients write faster than it receives data. Give it a faster link or disk, or reduce the writes until it has caught up.
 
       - alert: VsrUnsteady
-        expr: sum by (job, cluster, group) (increase(vsr_view_changes_total[10m]) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 15
+        expr: sum by (job, namespace, cluster, group) (increase(vsr_view_changes_total[10m]) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 15
         labels: { severity: warning }
         annotations:
           summary: Group {{ $labels.group }} has frequent view changes
@@ -294,7 +295,7 @@ groups:
 
       # Durable actors. Only the primary counts, because a replica that is cut off reports an old state.
       - alert: VsrDeadLetters
-        expr: max by (job, cluster, group) ((vsr_actor_dead_letters and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_dead_letters and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -302,7 +303,7 @@ groups:
           description: Messages to actors have failed. The command `dead-letters list` shows why. Retry or discard them.
 
       - alert: VsrDeliveriesPaused
-        expr: max by (job, cluster, group) ((vsr_actor_deliveries_paused and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_deliveries_paused and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -310,7 +311,7 @@ groups:
           description: Its primary runs with --hold-deliveries, or it has more than dead_letters_max dead letters. Restart without the flag, retry or discard the dead letters, or raise the limit with the command `actors limits`.
 
       - alert: VsrEffectsFailed
-        expr: max by (job, cluster, group) ((vsr_actor_failed_effects and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_failed_effects and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -318,7 +319,7 @@ groups:
           description: They were given up. The command `effects list` shows why. Retry or discard them.
 
       - alert: VsrEffectOld
-        expr: max by (job, cluster, group, effect) ((vsr_actor_oldest_effect_age and ignoring (effect) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 900
+        expr: max by (job, namespace, cluster, group, effect) ((vsr_actor_oldest_effect_age and ignoring (effect) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 900
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -326,7 +327,7 @@ groups:
           description: Its receiver may be down or too slow, or the type is held. The command `effects list --failing` shows the errors. If only the primary cannot reach the receiver, run `members lead`.
 
       - alert: VsrActorLimitNear
-        expr: max by (job, cluster, group, limit) ((vsr_actor_limit_usage and ignoring (limit) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0.8
+        expr: max by (job, namespace, cluster, group, limit) ((vsr_actor_limit_usage and ignoring (limit) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0.8
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -334,7 +335,7 @@ groups:
           description: At the limit, calls are refused or messages wait. Remove the cause, or raise the limit with the command `actors limits`.
 
       - alert: VsrEventSpaceNear
-        expr: max by (job, cluster, group) ((vsr_actor_event_disk_usage and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0.8
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_event_disk_usage and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -380,7 +381,7 @@ groups:
           description: The earlier tokens stay valid, also those that were to be revoked. The log says what is wrong with the file.
 
       - alert: VsrWorkflowsStuck
-        expr: max by (job, cluster, group, workflow) ((vsr_workflows_stuck + vsr_workflows_undo_failed and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group, workflow) ((vsr_workflows_stuck + vsr_workflows_undo_failed and ignoring (workflow) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -388,7 +389,7 @@ groups:
           description: A saga asks a question, code no longer matches its journal, or an undo action has failed. The command `workflows attention` lists them, and `workflows show` has a question's step, input, key and answers.
 
       - alert: VsrWorkflowLoss
-        expr: max by (job, cluster, group, workflow) ((vsr_workflows_possible_losses and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group, workflow) ((vsr_workflows_possible_losses and ignoring (workflow) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -396,15 +397,15 @@ groups:
           description: The command `workflows attention` lists them with their reasons. Compare each with its receivers, and then run `workflows resolve`.
 
       - alert: VsrSagasHeld
-        expr: max by (job, cluster, group) ((vsr_sagas_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        expr: max by (job, namespace, cluster, group) ((vsr_sagas_held and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} holds its sagas after a restore or a force
-          description: Redeliver the lost webhooks, run `workflows question` for each workflow that a provider has heard from, and then `workflows release`.
+          description: Run the command `recovery`, and take the steps that it lists.
 
       - alert: VsrCodePaused
-        expr: max by (job, cluster, group, type) ((vsr_actor_pauses and ignoring (type) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group, type) ((vsr_actor_pauses and ignoring (type) vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -412,7 +413,7 @@ groups:
           description: It has hung or crashed several times, and `actors list` names it. Deploy a fix, or remove the cause and run `actors resume`.
 
       - alert: VsrIndexFailed
-        expr: max by (job, cluster, group) ((vsr_actor_indexes_failed and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_indexes_failed and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -420,7 +421,7 @@ groups:
           description: Its code has failed for an actor. The command `actors indexes` shows the index, and `actors find` names the actor.
 
       - alert: VsrUnreadableValues
-        expr: max by (job, cluster, group) (vsr_actor_unreadable_values * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) (vsr_actor_unreadable_values * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -428,7 +429,7 @@ groups:
           description: Its messages fail, and no new version becomes active. The command `actors list` names it.
 
       - alert: VsrCodeSetAside
-        expr: max by (job, cluster, group) ((vsr_actor_lost_threads + vsr_actor_crash_culprits) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_lost_threads + vsr_actor_crash_culprits) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -436,7 +437,7 @@ groups:
           description: The log names the actor. Deploy a fix, and retry what has failed.
 
       - alert: VsrEffectsStalled
-        expr: max by (job, cluster, group) (vsr_actor_stalled_effect_types * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        expr: max by (job, namespace, cluster, group) (vsr_actor_stalled_effect_types * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -444,9 +445,9 @@ groups:
           description: The log names the type. If its function calls an actor that requests the same type, raise effects_max.
 
       - alert: VsrEffectsHeld
-        expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        expr: max by (job, namespace, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} runs no effects
-          description: An operator has held them, or it was restored or forced. Check them with the command `effects list`, then run `effects resume`.
+          description: After a restore or a force, run the command `recovery`. If an operator has held them, check `effects list`, then run `effects resume`.

@@ -1,4 +1,4 @@
-# Three servers on one machine, an hourly backup and the mock provider. See docs/deployment.md.
+# Three servers on one machine, their archive, an hourly backup and the mock provider. See docs/deployment.md.
 name: orders
 
 x-program: &program
@@ -21,16 +21,14 @@ x-server: &server
       condition: service_completed_successfully
     provider:
       condition: service_started
-  # Override these in the file `.env`.
+  # Set the variables in the file `.env`.
   environment:
     ORDERS_CONFIG: /usr/local/share/orders/server.toml
-    ORDERS_PEER: ${ORDERS_PEER:-0=orders-0:7400,1=orders-1:7400,2=orders-2:7400}
-    ORDERS_AUTO_REPLACE: ${ORDERS_AUTO_REPLACE:-true}
+    ORDERS_PEER: 0=orders-0:7400,1=orders-1:7400,2=orders-2:7400
     ORDERS_PROVIDER_URL: ${ORDERS_PROVIDER_URL:-http://provider:3200}
-    # Set it to true once the group has formed. Otherwise three empty volumes found an empty shop.
-    ORDERS_NO_NEW_GROUP: ${ORDERS_NO_NEW_GROUP:-false}
-    # Only after a restore, which prints it.
-    ORDERS_CLUSTER_ID:
+    # Only for a restore.
+    ORDERS_RESTORE_FROM:
+    ORDERS_RESTORE_UNTIL:
   healthcheck:
     test: [CMD, curl, -fs, --cacert, secrets/ca.crt, "https://localhost:8400/readyz"]
     interval: 5s
@@ -53,19 +51,19 @@ services:
     <<: *server
     command: serve --id 0
     ports: ["127.0.0.1:8081:8080", "127.0.0.1:8400:8400"]
-    volumes: ["secrets:/etc/orders:ro", "data-0:/var/lib/orders"]
+    volumes: ["secrets:/etc/orders:ro", "data-0:/var/lib/orders", "archive:/var/lib/orders-archive"]
 
   orders-1:
     <<: *server
     command: serve --id 1
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:8401:8400"]
-    volumes: ["secrets:/etc/orders:ro", "data-1:/var/lib/orders"]
+    volumes: ["secrets:/etc/orders:ro", "data-1:/var/lib/orders", "archive:/var/lib/orders-archive"]
 
   orders-2:
     <<: *server
     command: serve --id 2
     ports: ["127.0.0.1:8083:8080", "127.0.0.1:8402:8400"]
-    volumes: ["secrets:/etc/orders:ro", "data-2:/var/lib/orders"]
+    volumes: ["secrets:/etc/orders:ro", "data-2:/var/lib/orders", "archive:/var/lib/orders-archive"]
 
   # A failure ends the container, and its restart tries again.
   backup:
@@ -84,5 +82,6 @@ volumes:
   data-0:
   data-1:
   data-2:
-  # Put it on another machine's disk, or copy its files there. `docker compose down --volumes` deletes it too.
+  # Put these on another machine's disk. `docker compose down --volumes` deletes them too.
+  archive:
   backups:

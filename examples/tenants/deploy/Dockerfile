@@ -8,7 +8,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
 
 # The order service's manifests run this image, so it has their paths. Their jobs call the program `orders`.
 FROM debian:bookworm-slim
-RUN useradd --uid 10001 --user-group orders && install -d -o orders -g orders -m 700 /etc/orders /var/lib/orders /var/backups/orders && ln -s tenants /usr/local/bin/orders
+RUN useradd --uid 10001 --user-group orders && install -d -o orders -g orders -m 700 /etc/orders /var/lib/orders /var/lib/orders-archive /var/backups/orders && ln -s tenants /usr/local/bin/orders
 COPY --from=build /usr/local/bin/tenants /usr/local/bin/
 COPY examples/orders/deploy/back-up /usr/local/bin/
 COPY examples/orders/deploy/server.toml /usr/local/share/orders/

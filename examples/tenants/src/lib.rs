@@ -7,6 +7,7 @@ pub mod credit;
 pub mod debit;
 pub mod groups;
 pub mod reconcile;
+mod recorded;
 pub mod refusal;
 mod router;
 mod settings;

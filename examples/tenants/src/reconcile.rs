@@ -1,4 +1,4 @@
-//! The command `reconcile`: gives a restored group its halves of the transfers that the other groups remember.
+//! The command `reconcile`: gives a restored group its halves of the transfers that its archive or the other groups remember.
 //!
 //! Both halves of a transfer have a permanent record, and move money only once. So an operator repeats it until nothing is left.
 //!
@@ -9,6 +9,7 @@ use crate::{
     credit::{Apply, Credit},
     debit::{Outgoing, Take},
     groups::Groups,
+    recorded::Recorded,
     settings::Settings,
     table::Group,
     transfer::Transfer,
@@ -72,13 +73,18 @@ pub async fn reconcile(
 
     let system = groups.client_of(own).await?;
     let mut restored = Restored { system: &system, tenants: &own.tenants, left: Vec::new() };
-    restored.check_sagas().await.map_err(unreadable(own))?;
+    restored.end_debited_sagas().await.map_err(unreadable(own))?;
 
+    // A saga that catches up sends no credit, so the transfers within the group need theirs too.
+    restored.repeat_credits(&system).await.map_err(unreadable(own))?;
     for other in &others {
         let client = groups.client_of(other).await?;
         restored.repeat_credits(&client).await.map_err(unreadable(other))?;
     }
 
+    if repeat == Repeat::CreditsAndDebits && restored.left.is_empty() {
+        restored.repeat_recorded_debits().await.map_err(unreadable(own))?;
+    }
     if repeat == Repeat::CreditsAndDebits && restored.left.is_empty() {
         for other in &others {
             let client = groups.client_of(other).await?;
@@ -103,19 +109,38 @@ impl Restored<'_> {
         self.tenants.iter().any(|tenant| tenant == tenant_of(key))
     }
 
-    /// A saga of the backup may still bring a refund, or a credit within the group.
-    async fn check_sagas(&mut self) -> Result<(), ActorError> {
+    /// A saga of the restored data may still bring a refund, or a credit within the group.
+    async fn end_debited_sagas(&mut self) -> Result<(), ActorError> {
         let stats = self.system.stats().await?;
-        let is_busy = stats.workflows.values().any(|counts| counts.running + counts.stuck > 0);
+        if stats.sagas_held || stats.effects_held {
+            self.left.push("its sagas are held: release them, and let them end".into());
+            return Ok(());
+        }
 
-        if stats.sagas_held || stats.effects_held || is_busy {
-            let advice = "its sagas are held or unfinished: release them, and let them end";
-            self.left.push(advice.into());
+        let mut awaiting_debit = 0;
+        for recorded in Recorded::all(self.system).await? {
+            if recorded.is_debited {
+                recorded.catch_up(self.system).await?;
+            } else {
+                awaiting_debit += 1;
+            }
+        }
+
+        let counts = stats.workflows.values();
+        if counts.map(|counts| counts.running + counts.stuck).sum::<u64>() > awaiting_debit {
+            self.left
+                .push("its sagas are unfinished: answer any that ask, and let them end".into());
         }
         Ok(())
     }
 
     async fn repeat_credits(&mut self, other: &ActorSystem) -> Result<(), ActorError> {
+        for Recorded { key, transfer, has_committed, .. } in Recorded::all(other).await? {
+            if has_committed && self.owns(transfer.to.as_ref()) {
+                self.credit(&key, transfer).await?;
+            }
+        }
+
         for key in keys::<Outgoing>(other).await? {
             // The saga is read first. Once it has ended, no refund can change the record.
             let saga = other.workflow::<Transfer>(&key).status().await?;
@@ -135,6 +160,26 @@ impl Restored<'_> {
     async fn credit(&mut self, key: &str, transfer: Transfer) -> Result<(), ActorError> {
         if let Err(refusal) = self.system.actor::<Credit>(key).invoke(Apply { transfer }).await? {
             self.left.push(format!("{key} was paid, but cannot be credited: {refusal}"));
+        }
+        Ok(())
+    }
+
+    /// The debit comes first, because a saga whose own debit is refused leaves its record for good.
+    async fn repeat_recorded_debits(&mut self) -> Result<(), ActorError> {
+        for recorded in Recorded::all(self.system).await? {
+            let Recorded { key, transfer, .. } = &recorded;
+            let take = Take { transfer: transfer.clone() };
+
+            let report = match self.system.actor::<Outgoing>(key).invoke(take).await? {
+                Ok(()) => {
+                    recorded.catch_up(self.system).await?;
+                    format!("{key} is catching up: let it end")
+                }
+                Err(refusal) => {
+                    format!("{key} is in the archive, but cannot be debited: {refusal}")
+                }
+            };
+            self.left.push(report);
         }
         Ok(())
     }

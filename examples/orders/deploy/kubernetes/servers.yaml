@@ -24,6 +24,13 @@ spec:
   maxUnavailable: 1
   selector: { matchLabels: { app: orders } }
 ---
+# Give this claim a storage class that all nodes can mount at once, and that does not fail together with their volumes.
+# With a bucket in ORDERS_ARCHIVE, remove it and its mount.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: orders-archive }
+spec: { accessModes: [ReadWriteMany], resources: { requests: { storage: 100Gi } } }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: orders }
@@ -72,8 +79,11 @@ spec:
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           volumeMounts:
             - { name: data, mountPath: /var/lib/orders }
+            - { name: archive, mountPath: /var/lib/orders-archive }
             - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
-      volumes: [{ name: secrets, secret: { secretName: orders, defaultMode: 0440 } }]
+      volumes:
+        - { name: archive, persistentVolumeClaim: { claimName: orders-archive } }
+        - { name: secrets, secret: { secretName: orders, defaultMode: 0440 } }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 10Gi } } }

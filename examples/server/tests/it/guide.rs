@@ -83,8 +83,8 @@ fn three_servers_survive_a_kill_and_get_a_new_fee_and_method_while_they_serve() 
 }
 
 #[test]
-fn the_drill_goes_through_a_lost_disk_and_a_restore() {
+fn the_drill_goes_through_a_mistake_a_disaster_and_a_lost_disk() {
     let mut shell = Shell::new(BANK, BANK);
-    assert_eq!(balances(shell.follow(&page("drill.md"))), [500, 520, 521, 520, 525]);
+    assert_eq!(balances(shell.follow(&page("drill.md"))), [500, 520, 521, 521]);
     assert!(!shell.has_jobs(), "the drill leaves no process behind");
 }

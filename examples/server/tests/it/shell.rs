@@ -11,6 +11,8 @@ pub(crate) struct Shell {
     /// A free port for each port of the pages.
     ports: BTreeMap<u16, u16>,
     variables: Vec<String>,
+    /// The output of each `NAME=$(…)`, by `$NAME`.
+    captured: BTreeMap<String, String>,
     jobs: BTreeMap<String, Process>,
     /// What `cargo run -- dev` has started in the reader's first terminal.
     pub(crate) dev: Option<Process>,
@@ -29,7 +31,15 @@ impl Shell {
 
         // The bank calls its provider on this machine, whatever proxy that has.
         let variables = vec!["NO_PROXY=127.0.0.1".into()];
-        Self { site, next, ports, variables, jobs: BTreeMap::new(), dev: None }
+        Self {
+            site,
+            next,
+            ports,
+            variables,
+            captured: BTreeMap::new(),
+            jobs: BTreeMap::new(),
+            dev: None,
+        }
     }
 
     /// Runs the transcripts of a page, and returns the output that they show.
@@ -68,13 +78,20 @@ impl Shell {
             return self.execute(second, expected);
         }
 
+        if let Some((name, script)) = line.split_once("=$(") {
+            let output = self.script(script.strip_suffix(')').expect(line));
+            self.captured.insert(format!("${name}"), output);
+            return;
+        }
+
         let (program, arguments) = line.split_once(' ').unwrap_or((line, ""));
         let words = arguments.split(' ');
         match program {
             "cargo" => self.cargo(arguments, expected),
             // `kill` has waited already.
             "wait" => {}
-            "export" => self.variables.extend(words.map(|word| word.replace('\'', ""))),
+            "sleep" => _ = self.script(line),
+            "export" => words.for_each(|assignment| self.export(assignment)),
             "unset" => {
                 for name in words {
                     self.variables.retain(|variable| !variable.starts_with(&format!("{name}=")));
@@ -97,6 +114,19 @@ impl Shell {
             }
             _ => self.run(line, expected),
         }
+    }
+
+    fn export(&mut self, assignment: &str) {
+        let expand = |text: String, (name, value): (&String, &String)| text.replace(name, value);
+        self.variables.push(self.captured.iter().fold(assignment.replace('\'', ""), expand));
+    }
+
+    /// Runs a line in a real shell, and returns its output.
+    fn script(&self, line: &str) -> String {
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-c", line]).current_dir(&*self.site.directory).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
     }
 
     /// The pages leave `dev` and its commands at their default ports, which may be in use here.

@@ -7,7 +7,5 @@ patches:
       kind: ConfigMap
       metadata: { name: orders }
       data:
-        # Each group has its own. A restore prints a new one.
+        # Each group has its own.
         ORDERS_CLUSTER_ID: "1"
-        # Set it to "true" once the group has formed. Otherwise three empty volumes found an empty bank.
-        ORDERS_NO_NEW_GROUP: "false"

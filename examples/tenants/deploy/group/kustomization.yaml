@@ -1,4 +1,4 @@
-# What all groups share. The objects keep the name `orders`, so the script `roll` and the restore job work unchanged.
+# What all groups share. The objects keep the name `orders`, so the script `roll` works unchanged.
 resources: [../../../orders/deploy/kubernetes, ../table]
 components: [../image]
 patches:

@@ -9,9 +9,7 @@ spec:
           env:
             # A program reads the variables that start with its own name.
             - { name: TENANTS_PEER, value: $(ORDERS_PEER) }
-            - { name: TENANTS_AUTO_REPLACE, value: $(ORDERS_AUTO_REPLACE) }
             - { name: TENANTS_CLUSTER_ID, value: $(ORDERS_CLUSTER_ID) }
-            - { name: TENANTS_NO_NEW_GROUP, value: $(ORDERS_NO_NEW_GROUP) }
 
             # The sagas of all groups call this port, with one secret.
             - { name: TENANTS_CLIENTS, value: "0.0.0.0:7500" }

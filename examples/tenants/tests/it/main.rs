@@ -1,5 +1,6 @@
 //! The tests of the bank. They judge it by the balances in all its groups.
 
+mod archive;
 mod link;
 mod processes;
 mod restores;

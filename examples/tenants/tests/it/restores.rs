@@ -9,6 +9,7 @@ use tenants::{
     reconcile::Repeat::{Credits, CreditsAndDebits},
     refusal::Refusal,
 };
+use vsr_actor::actors::workflows::saga::{Choice, OperatorAnswer};
 
 const EVE: &str = "acme/eve";
 const NEW: &str = "globex/new";
@@ -149,6 +150,36 @@ async fn a_lost_transfer_that_spent_a_refund_waits_for_that_refund() {
     assert_eq!(east.reconcile("east", CreditsAndDebits).await, "");
     assert_eq!(east.result("acme/ada/right").await, Ok(()));
     assert_eq!(balances(&east, &west).await, [0, 2000]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_that_was_refused_after_the_backup_asks_and_is_not_paid() {
+    const REFUSED: &str = "acme/ada/17";
+
+    let (mut east, west) = start().await;
+    west.link.set(State::Down);
+    east.begin(REFUSED, transfer(NEW, 300)).await;
+    east.assert_waits(REFUSED).await;
+    let backup = east.group.backup().await;
+
+    west.link.set(State::Up);
+    assert_eq!(east.result(REFUSED).await, Err(Refusal::NoSuchAccount));
+    west.open(NEW).await.unwrap();
+    east.run("acme/ada/18", transfer(NEW, 300)).await.unwrap();
+
+    east.restore(backup).await;
+    east.system().question_saga("transfer", REFUSED).await.unwrap();
+    east.release().await;
+    assert!(east.reconcile("east", Credits).await.contains("answer any that ask"));
+
+    east.system().cancel_workflow("transfer", REFUSED).await.unwrap();
+    let timeline = east.system().workflow_timeline("transfer", REFUSED).await.unwrap().unwrap();
+    let resume = OperatorAnswer::new(timeline.question.unwrap().number, Choice::Resume);
+    east.system().answer_saga("transfer", REFUSED, resume).await.unwrap();
+    east.bring_money_back("east").await;
+
+    assert_eq!(east.reconcile("east", CreditsAndDebits).await, "");
+    assert_eq!([east.balance(ADA).await, west.balance(NEW).await], [Some(700), Some(300)]);
 }
 
 #[tokio::test(start_paused = true)]

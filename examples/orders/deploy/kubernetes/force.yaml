@@ -1,12 +1,7 @@
-# Only for a disaster: see docs/recovery.md. The StatefulSet adopts this claim by its name.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: { name: data-orders-0, labels: { app: orders } }
-spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 10Gi } } }
----
+# Only for a disaster: see docs/deployment.md. Name the image, and the claim of the survivor.
 apiVersion: batch/v1
 kind: Job
-metadata: { name: orders-restore }
+metadata: { name: orders-force }
 spec:
   backoffLimit: 0
   template:
@@ -22,17 +17,9 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       containers:
-        - name: restore
+        - name: force
           image: orders:local
-          env: [{ name: BACKUP, value: "" }] # the name of a file, or empty for the newest
-          command:
-            - sh
-            - -ec
-            - |
-              cd /var/backups/orders
-              ls -l
-              for newest in orders-*Z.backup; do :; done
-              orders restore --from "${BACKUP:-$newest}" --data /var/lib/orders/data --peer 0=orders-0.orders:7400
+          args: [force, --data=/var/lib/orders/data, --peer-secret-file=secrets/peer.secret, --yes]
           resources:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
@@ -42,9 +29,7 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/orders }
-            - { name: backups, mountPath: /var/backups/orders, readOnly: true }
-            - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true } # for `force`
+            - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
       volumes:
         - { name: secrets, secret: { secretName: orders, defaultMode: 0440 } }
         - { name: data, persistentVolumeClaim: { claimName: data-orders-0 } }
-        - { name: backups, persistentVolumeClaim: { claimName: orders-backups } }

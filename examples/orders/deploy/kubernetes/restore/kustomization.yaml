@@ -1,2 +1,0 @@
-# For overlays. `kubectl apply -f job.yaml` needs none.
-resources: [job.yaml]
