@@ -3,7 +3,8 @@
 use crate::{
     sample::{assert_says, call_slowly, notes_at},
     world::{
-        ArchivedGroup, Bucket, Diary, HOUR, Listing, MINUTE, Outage, SECOND, Settings, Weather,
+        ArchivedGroup, Bucket, Diary, HOUR, Listing, MINUTE, Outage, SECOND, Settings, Shop,
+        Weather,
     },
 };
 use tokio::time::sleep;
@@ -152,6 +153,19 @@ async fn a_new_group_starts_its_line_at_once() {
 
     sleep(2 * SECOND).await;
     assert_eq!(group.listing().await.unwrap().end(), end);
+}
+
+/// Their first operation is a reconfiguration too, which makes the log carry results.
+#[tokio::test(start_paused = true)]
+async fn new_actors_of_version_0_start_their_line_at_once() {
+    let mut group =
+        ArchivedGroup::<Shop<0>>::new(Settings::default(), Bucket::default(), Random(1));
+    group.start_all().await;
+    let end = group.call().await;
+    assert_eq!(group.primary().await.members().now.since.0, 1);
+
+    sleep(2 * SECOND).await;
+    assert!(group.listing().await.is_some_and(|listing| listing.end() >= end));
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,11 +23,12 @@ pub use catalog::{Catalog, Cut, Range};
 pub use directory::DirectoryStore;
 pub use error::{ArchiveError, Cause};
 pub use keys::{KeyId, Keys};
+pub use log_feed::Provenance;
 pub use names::{Base, Chunk, Line, Point};
 pub use objects::{Archive, Progress, REQUESTS};
 pub use proof::verify;
 pub use pruning::forget;
-pub use replay::{Provenance, Restore, Scanner, scan};
+pub use replay::{Restore, Scanner, scan};
 pub use store::{Listed, PAGE_OBJECTS, Store};
 pub use writer::{Report, Watch, Writer, WriterConfig, delay_of_effects};
 

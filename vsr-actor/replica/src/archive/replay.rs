@@ -5,7 +5,7 @@ use super::{
     blocking,
     catalog::{Catalog, Cut, nearest},
     error::{ArchiveError, Cause, Result},
-    log_feed,
+    log_feed::{self, Feed, Provenance},
     log_reader::LogReader,
     names::Base,
     objects::Archive,
@@ -46,15 +46,6 @@ pub struct Restore<'a> {
     pub provenance: Option<Provenance<'a>>,
 }
 
-/// What the catalog of a [`Restore`] does not say about its line.
-#[derive(Clone, Copy, Debug)]
-pub struct Provenance<'a> {
-    /// The archive's directory or URL.
-    pub location: &'a str,
-    /// Whether another group has written the archive since the line's end, and may have acted on the same data.
-    pub has_later_line: bool,
-}
-
 impl<'a> Restore<'a> {
     /// Restores `machine` to the cut, or creates no group (A6).
     ///
@@ -87,10 +78,10 @@ impl<'a> Restore<'a> {
 
         let (sender, entries) = log_feed::channel(self.cut);
         let source = source.continued_by(Box::new(entries));
-        let (sent, founded) = tokio::join!(
-            log_feed::send(self, base.end, sender),
-            founder.found(source, cluster, log)
-        );
+        let Self { archive, catalog, cut, provenance, .. } = self;
+        let feed = Feed { archive, catalog, cut, provenance };
+        let (sent, founded) =
+            tokio::join!(feed.send(base.end, sender), founder.found(source, cluster, log));
         sent.map_err(for_a_person)?;
         founded
     }

@@ -179,7 +179,7 @@ fn preparations(restore: &LastRestore) -> Vec<String> {
     let unknown = restore.unknown_since().map(|time| {
         format!(
             "Ask your providers for their requests since a little before {}. Run `workflows question TYPE KEY` for each \
-             saga among them. If it does not exist, start it again first, or settle its payments by hand.{exception}",
+             saga among them. For a child, question its parent. If a saga does not exist, start it again first, or settle its payments by hand.{exception}",
             exact(time)
         )
     });

@@ -6,6 +6,7 @@ mod commands;
 mod location;
 mod meter;
 pub(crate) mod moment;
+mod restore_options;
 mod source;
 pub(crate) mod status;
 mod summary;
@@ -14,7 +15,8 @@ mod writing;
 pub(crate) use commands::archive;
 pub(crate) use location::{Location, is_archive};
 pub(crate) use meter::Meter;
-pub(crate) use source::{LineChoice, Opened, RestoreOptions, Source, quoted};
+pub(crate) use restore_options::RestoreOptions;
+pub(crate) use source::{LineChoice, Opened, Source, quoted};
 pub(crate) use summary::describe as describe_line;
 pub(crate) use writing::{ArchiveOptions, WriterThread};
 

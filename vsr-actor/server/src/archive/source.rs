@@ -6,7 +6,7 @@ use crate::{
     settings::{ArchiveSettings, OptionsError, load_alone},
 };
 use std::{error::Error, path::PathBuf};
-use vsr_actor::archive::{Archive, Catalog, Cut, Keys, Line};
+use vsr_actor::archive::{Archive, Catalog, Line};
 
 /// The flags that say where a command finds the keys.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
@@ -26,15 +26,6 @@ pub(crate) struct LineChoice {
     /// Which group's part of the archive to read, if it has several. Each restore or force begins a new line.
     #[arg(long, value_name = "LINE")]
     pub(super) line: Option<Line>,
-}
-
-/// The validated settings with which servers restore their group.
-#[derive(Clone, Debug)]
-pub(crate) struct RestoreOptions {
-    /// An archive, a line in one, or a backup.
-    pub(crate) from: PathBuf,
-    pub(crate) until: Option<Cut>,
-    pub(crate) keys: Keys,
 }
 
 /// An archive that has at least one line.

@@ -43,7 +43,8 @@ pub(super) async fn find(
     let waiting = Waiting::new(app, options);
     if let Some(restore) = &options.restore {
         let search = restoring::restore_or_find_group(app, options, restore, peers, &waiting);
-        return waiting.during((app, options), admin, metrics, search).await;
+        let has_restored = waiting.during((app, options), admin, metrics, search).await?;
+        return Ok(if has_restored { Entry::Member } else { Entry::Joiner });
     }
 
     let Some(archive) = options.archive.as_ref().filter(|_| options.join.is_empty()) else {

@@ -1,10 +1,6 @@
 //! What a saga asks an operator, and the answers. The enums are stored, so a new variant comes last.
 
-use super::{
-    error::WorkflowError,
-    lost_run::{LostRuns, Stage},
-    timeline_entry::TimelineEntry,
-};
+use super::{error::WorkflowError, timeline_entry::TimelineEntry};
 use crate::actors::model::{Encoded, Failure, value::encode};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -213,14 +209,10 @@ pub(in crate::actors) struct Doubt {
 }
 
 impl Doubt {
-    pub(in crate::actors) fn choices(&self, now: u64, lost: Option<&LostRuns>) -> Vec<Choice> {
-        let is_restored = self.kind == QuestionKind::Restored;
-        // Such a saga would run without the debit or the parent that belongs to its start.
-        let may_run = lost.is_none_or(|lost| lost.stage != Stage::AwaitsStart);
+    pub(in crate::actors) fn choices(&self, now: u64) -> Vec<Choice> {
         let offers = [
-            (Choice::CatchUp, is_restored && lost.is_some_and(LostRuns::can_catch_up)),
-            (Choice::Retry, may_run && now < self.retry_until),
-            (Choice::Resume, may_run && is_restored),
+            (Choice::Retry, now < self.retry_until),
+            (Choice::Resume, self.kind == QuestionKind::Restored),
             (Choice::Done, self.subject.is_some()),
             (Choice::NotDone, self.kind == QuestionKind::Unknown),
             (Choice::Completed, true),

@@ -9,6 +9,7 @@ use super::{
     journal::{MILLISECOND, Outcome},
     kept_end::KeptEnd,
     lost_run::{LostRuns, Stage},
+    question::{Choice, Doubt, QuestionKind},
     state_change::StoredState,
 };
 use crate::{
@@ -216,6 +217,20 @@ impl Retention {
 }
 
 impl Safeguards {
+    /// Returns the answers that a question of this saga takes.
+    pub(in crate::actors) fn choices(&self, doubt: &Doubt, now: u64) -> Vec<Choice> {
+        let mut choices = doubt.choices(now);
+        match self.lost.as_deref().filter(|_| doubt.kind == QuestionKind::Restored) {
+            Some(lost) if lost.can_catch_up() => choices.insert(0, Choice::CatchUp),
+            // It would run without the debit or the parent that belongs to its start.
+            Some(LostRuns { stage: Stage::AwaitsStart, .. }) => {
+                choices.retain(|choice| matches!(choice, Choice::Completed | Choice::Failed))
+            }
+            _ => {}
+        }
+        choices
+    }
+
     /// Whether a parent will ask again, or an operator has yet to dismiss a possible loss.
     fn is_still_needed(&self) -> bool {
         let has_loss = self.declared.possible_loss.is_some() && Clause::KeepPossibleLosses.holds();

@@ -306,8 +306,9 @@ impl Reader {
     fn question(
         &self,
         OpenQuestion { number, since, doubt, id, .. }: &OpenQuestion,
-        Safeguards { declared, lost, .. }: &Safeguards,
+        safeguards: &Safeguards,
     ) -> Question {
+        let Safeguards { declared, lost, .. } = safeguards;
         let place = doubt.subject.and_then(|id| self.places.get(&id).copied());
         let standing = self
             .lines
@@ -334,7 +335,7 @@ impl Reader {
             standing: standing.map(|(_, line)| line.clone()).collect(),
             planned: next,
             recorded: lost.iter().flat_map(|lost| &lost.runs).flat_map(LostRun::lines).collect(),
-            choices: doubt.choices(*since, lost.as_deref()),
+            choices: safeguards.choices(doubt, *since),
             retry_until: doubt
                 .retry_until
                 .checked_mul(MILLISECOND)

@@ -185,7 +185,7 @@ impl Input {
     pub fn answer_for(view: View<'_>, to: ActorId) -> Option<Self> {
         let stored = stored(view, &to)?;
         let question = stored.safeguards.declared.question()?;
-        let choices = question.doubt.choices(view.0.head.time / MILLISECOND, None);
+        let choices = stored.safeguards.choices(&question.doubt, view.0.head.time / MILLISECOND);
         let choice =
             [Choice::Retry, Choice::NotDone].into_iter().find(|choice| choices.contains(choice))?;
 

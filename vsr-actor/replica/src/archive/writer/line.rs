@@ -94,9 +94,10 @@ fn incarnations(membership: &Membership) -> BTreeSet<u64> {
     membership.everybody().map(|member| member.incarnation.0).collect()
 }
 
-/// Returns whether the group has had no reconfiguration, except the choice of its first version (R14).
+/// Returns whether the group has had no reconfiguration, except the choice of its first version (R14) or of results (L4).
 ///
 /// That choice is operation 1, so most new groups leave epoch 0 at once.
 fn are_founders(membership: &Membership) -> bool {
-    membership.epoch.0 == 0 || (membership.since.0 == 1 && membership.version > 0)
+    let has_chosen = membership.version > 0 || membership.logs_results();
+    membership.epoch.0 == 0 || (membership.since.0 == 1 && has_chosen)
 }

@@ -14,7 +14,7 @@ mod source;
 
 pub(super) use progress::is_unfinished;
 
-use super::{DirectoryError, ServeError, entry::Entry, waiting::Waiting};
+use super::{DirectoryError, ServeError, waiting::Waiting};
 use crate::{archive::RestoreOptions, machine::App, settings::Options};
 use rendezvous::{Outcome, Rendezvous};
 use tokio::net::TcpListener;
@@ -37,18 +37,18 @@ pub(super) fn is_founder(options: &Options) -> bool {
     options.restore.is_some() && options.peers.first().is_some_and(|peer| peer.id == options.id)
 }
 
-/// Returns once a group exists: in this server's directory, or at a peer that it must join.
+/// Returns `true` once this server has restored the group, or `false` once a peer has one that it must join.
 pub(super) async fn restore_or_find_group(
     app: &App,
     options: &Options,
     restore: &RestoreOptions,
     peers: &TcpListener,
     waiting: &Waiting,
-) -> Result<Entry, ServeError> {
+) -> Result<bool, ServeError> {
     let fingerprint = fingerprint(restore, options);
     let rendezvous = Rendezvous::open(options, fingerprint, peers)?;
     if rendezvous.wait(is_founder(options), waiting).await? == Outcome::GroupExists {
-        return Ok(Entry::Joiner);
+        return Ok(false);
     }
 
     let source = source::choose(options, restore, waiting).await?;
@@ -63,7 +63,7 @@ pub(super) async fn restore_or_find_group(
     source.restore(app, options, &log).await?;
 
     info!("this server has restored {source}, and now admits the others");
-    Ok(Entry::Member)
+    Ok(true)
 }
 
 /// Looks at the settings of a server whose directory has data.

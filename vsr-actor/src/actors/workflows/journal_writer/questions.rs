@@ -117,7 +117,7 @@ impl JournalWriter<'_, '_> {
             )));
         };
 
-        let choices = doubt.choices(self.now, self.safeguards.lost.as_deref());
+        let choices = self.safeguards.choices(doubt, self.now);
         let reason = if self.is_under_hold() {
             "sagas are held after a restore: answer after `recovery continue`".into()
         } else if *choice == Choice::Retry && (1..=self.now).contains(&doubt.retry_until) {
