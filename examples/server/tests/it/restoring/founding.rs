@@ -53,6 +53,7 @@ fn empty_servers_wait_until_they_can_see_that_their_archive_is_empty() {
 }
 
 #[test]
+#[ignore = "waits for the archive's retries: see the part `restores` of .ci/release"]
 fn a_lost_disk_is_replaced_whether_its_server_reaches_the_archive_or_not() {
     let mut group = Group::new();
     group.live("--auto-replace");

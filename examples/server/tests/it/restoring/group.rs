@@ -1,8 +1,11 @@
 //! Three servers of a tally that lose their disks, and the check that they are one group again.
 
-use crate::process::{Process, Site, TALLY};
+use crate::{
+    archive::files_below,
+    process::{Process, Site, TALLY},
+};
 use serde_json::Value;
-use std::fs;
+use std::{fs, path::PathBuf, sync::LazyLock};
 use vsr_test_support::until;
 
 pub(super) const IDS: [usize; 3] = [0, 1, 2];
@@ -18,10 +21,32 @@ pub(super) const LAST_TOTAL: u64 = 105;
 const NEEDS_A_PERSON: i32 = 78;
 
 /// A point in an archive.
+#[derive(Clone)]
 pub(super) struct Moment {
     pub(super) line: String,
     pub(super) op: u64,
     pub(super) time: String,
+}
+
+/// What a group has left outside its disks.
+struct Remains {
+    files: Vec<(PathBuf, Vec<u8>)>,
+    moment: Moment,
+}
+
+impl Remains {
+    fn of_a_new_group() -> Self {
+        let mut group = Group::new();
+        let moment = group.live("");
+        group.kill_all();
+
+        let directory = &group.site.directory;
+        let read = |file: PathBuf| {
+            (file.strip_prefix(&**directory).unwrap().into(), fs::read(&file).unwrap())
+        };
+        let files = ["archive", "monday"].map(|name| files_below(directory.join(name)));
+        Self { files: files.into_iter().flatten().map(read).collect(), moment }
+    }
 }
 
 pub(super) struct Group {
@@ -37,10 +62,16 @@ impl Group {
 
     /// Returns a group without servers and disks. It has left `archive` and the backup `monday`.
     pub(super) fn lost() -> (Self, Moment) {
-        let mut group = Self::new();
-        let moment = group.live("");
-        group.lose_all();
-        (group, moment)
+        // A group takes seconds to archive its life, so the tests share the remains of one.
+        static REMAINS: LazyLock<Remains> = LazyLock::new(Remains::of_a_new_group);
+
+        let group = Self::new();
+        for (name, content) in &REMAINS.files {
+            let path = group.site.directory.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+        (group, REMAINS.moment.clone())
     }
 
     /// Founds the group with an archive, and takes it through [`EARLY_TOTAL`] to [`LAST_TOTAL`].

@@ -129,7 +129,7 @@ fn kill_at_random(random: &mut Random) {
         sleep(random.millis(bound));
 
         let victims = 1 + random.below(7);
-        IDS.into_iter().filter(|id| victims >> id & 1 == 1).for_each(|id| restore.group.kill(id));
+        IDS.into_iter().filter(|id| victims & (1 << id) != 0).for_each(|id| restore.group.kill(id));
     }
     restore.assert_completes();
 }

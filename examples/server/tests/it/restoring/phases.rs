@@ -5,12 +5,9 @@ use std::{
     fs::{self, File},
     io::Write as _,
     process::Command,
+    thread,
 };
-use vsr_actor::FileLog;
 use vsr_test_support::until;
-
-/// The archive of the restored group. While it is blocked, the founder waits between the agreement and the restore.
-const OWN_ARCHIVE: &str = "new";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Phase {
@@ -38,11 +35,13 @@ pub(super) struct Restore {
 impl Restore {
     pub(super) fn held_in(phase: Phase, more_flags: &str) -> Self {
         let (group, moment) = Group::lost();
+
+        // Only a backup can come through a pipe, which holds the founder while the others are stopped.
         let source = match phase {
-            Phase::Restoring => "slow".into(),
-            _ => format!("archive --restore-until {}", moment.op),
+            Phase::Waiting => format!("archive --restore-until {}", moment.op),
+            _ => "slow".into(),
         };
-        let flags = format!("--archive {OWN_ARCHIVE} --restore-from {source} {more_flags}");
+        let flags = format!("--archive new --restore-from {source} {more_flags}");
 
         let mut restore = Self { group, flags, pipe: None };
         match phase {
@@ -66,28 +65,35 @@ impl Restore {
         let slow = directory.join("slow");
         assert!(Command::new("mkfifo").arg(&slow).status().unwrap().success());
 
-        // With both ends, opening it waits for no reader.
-        let mut pipe = File::options().read(true).write(true).open(&slow).unwrap();
+        self.group.start_missing(&self.flags);
+
+        // This returns once the founder has opened the other end.
+        let path = slow.clone();
+        let opening = thread::spawn(|| File::options().write(true).open(path).unwrap());
+        until(|| opening.is_finished().then_some(()).ok_or(self.group.server(FOUNDER).output()));
+
+        let mut pipe = opening.join().unwrap();
         let mut backup = fs::read(directory.join("monday")).unwrap();
         let rest = backup.split_off(backup.len() - 1);
         pipe.write_all(&backup).unwrap();
 
-        self.group.start_missing(&self.flags);
-        let log = FileLog::new(self.group.site.data(FOUNDER));
-        until(|| log.is_interrupted().then_some(()).ok_or("the restore does not begin".into()));
-
-        // A founder that starts again finds the whole file, and so does one that has yet to open it.
+        // A founder that starts again finds the whole file.
         fs::rename(directory.join("monday"), slow).unwrap();
         self.pipe = Some((pipe, rest));
     }
 
-    fn admit_all_but(&mut self, absent: usize) {
-        self.group.block(OWN_ARCHIVE);
-        self.group.start_missing(&self.flags);
-        self.group.await_reason(FOUNDER, "waits for the archive");
+    fn feed_the_rest(&mut self) {
+        if let Some((mut pipe, rest)) = self.pipe.take() {
+            // This fails if the founder was killed.
+            _ = pipe.write_all(&rest);
+        }
+    }
 
+    fn admit_all_but(&mut self, absent: usize) {
+        self.feed_most_of_the_backup();
         self.group.kill(absent);
-        self.group.unblock(OWN_ARCHIVE);
+        self.feed_the_rest();
+
         for id in IDS.into_iter().filter(|id| *id != absent) {
             self.await_roles(id, (1, 1));
         }
@@ -112,9 +118,7 @@ impl Restore {
 
     /// Starts the servers that are down, and lets the restore go on.
     pub(super) fn release(&mut self) {
-        if let Some((mut pipe, rest)) = self.pipe.take() {
-            pipe.write_all(&rest).unwrap();
-        }
+        self.feed_the_rest();
         self.group.start_missing(&self.flags);
     }
 
