@@ -3,7 +3,13 @@
 pub(crate) use crate::group::SECOND;
 pub(crate) use Mood::*;
 use futures_util::{FutureExt, future::BoxFuture};
-use std::{cell::RefCell, collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 pub(crate) use tokio::time::sleep;
 use vsr_actor::actors::{EffectConfig, reads::Reads};
 pub(crate) use vsr_actor::actors::{
@@ -89,6 +95,12 @@ thread_local! {
     static MOODS: RefCell<BTreeMap<&'static str, Mood>> = RefCell::default();
     /// The cents of each key, or `None` if it was declined.
     static BOOKS: RefCell<BTreeMap<(&'static str, String), Option<i64>>> = RefCell::default();
+    static REQUESTS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Counts all attempts that have reached the bank, also the repeats of a key.
+pub(crate) fn requests() -> u64 {
+    REQUESTS.get()
 }
 
 pub(crate) fn set(step: &'static str, mood: Mood) {
@@ -110,6 +122,7 @@ pub(crate) async fn post(
     cents: i64,
     attempt: Attempt,
 ) -> Result<Result<i64, Declined>, EffectError> {
+    REQUESTS.set(requests() + 1);
     let mood = MOODS.with_borrow(|moods| moods.get(name).copied()).unwrap_or(Takes(1));
     if mood == Forbids {
         sleep(5 * SECOND).await;
@@ -180,38 +193,49 @@ impl JobGroup {
         sleep(seconds * SECOND).await;
         group
     }
+}
 
-    pub(crate) fn job(&self, key: &str) -> WorkflowRef<Job> {
-        self.system.workflow(key)
+impl Jobs for JobGroup {
+    fn system(&self) -> &ActorSystem {
+        &self.system
+    }
+}
+
+/// What the cases ask of a group.
+pub(crate) trait Jobs {
+    fn system(&self) -> &ActorSystem;
+
+    fn job(&self, key: &str) -> WorkflowRef<Job> {
+        self.system().workflow(key)
     }
 
-    pub(crate) async fn balance(&self) -> i64 {
-        self.system.actor::<Account>("ada").state().await.unwrap().0.0
+    async fn balance(&self) -> i64 {
+        self.system().actor::<Account>("ada").state().await.unwrap().0.0
     }
 
-    pub(crate) async fn timeline(&self, key: &str) -> Timeline {
-        self.system.workflow_timeline(Job::NAME, key).await.unwrap().unwrap()
+    async fn timeline(&self, key: &str) -> Timeline {
+        self.system().workflow_timeline(Job::NAME, key).await.unwrap().unwrap()
     }
 
     /// Describes the workflow `1` after two more minutes.
-    pub(crate) async fn later(&self) -> WorkflowInfo {
+    async fn later(&self) -> WorkflowInfo {
         sleep(2 * MINUTE).await;
         self.timeline("1").await.info
     }
 
-    pub(crate) async fn result(&self) -> Result<i64, WorkflowError> {
+    async fn result(&self) -> Result<i64, WorkflowError> {
         let info = self.later().await;
         assert!(info.ended_at.is_some(), "{info:#?}");
         self.job("1").result().await.unwrap()
     }
 
-    pub(crate) async fn question(&self, key: &str) -> Question {
+    async fn question(&self, key: &str) -> Question {
         sleep(2 * MINUTE).await;
         let timeline = self.timeline(key).await;
         timeline.question.unwrap_or_else(|| panic!("{:#?}", timeline.info))
     }
 
-    pub(crate) async fn answer(
+    async fn answer(
         &self,
         key: &str,
         choice: Choice,
@@ -221,7 +245,7 @@ impl JobGroup {
         if let Some(value) = value {
             answer = answer.with_value(value).unwrap();
         }
-        self.system.answer_saga(Job::NAME, key, answer).await
+        self.system().answer_saga(Job::NAME, key, answer).await
     }
 }
 

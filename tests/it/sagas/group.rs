@@ -11,7 +11,7 @@ use vsr_test_support::Directory;
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 /// Calls outlast every fault.
-const DEADLINE: Duration = Duration::from_secs(1000);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(1000);
 
 pub(crate) struct SagaGroup<T: ActorTypes> {
     group: Group<T>,
@@ -26,7 +26,7 @@ impl<T: ActorTypes> Deref for SagaGroup<T> {
     }
 }
 
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     let mut config = Config::default();
     config.idle_heartbeat_interval = Some(100 * SECOND);
     config

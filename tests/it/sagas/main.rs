@@ -1,5 +1,7 @@
 //! Sagas on the real engine. These are single cases, and `slow.rs` generates programs and faults.
 
+#[allow(dead_code, reason = "`slow.rs` uses the rest")]
+mod archived;
 mod attribute;
 mod bank;
 mod children;
@@ -14,6 +16,7 @@ mod planted;
 mod questions;
 mod released;
 mod restores;
+mod rewinds;
 mod rules;
 mod stored;
 mod test_kit;

@@ -4,10 +4,10 @@ use crate::bank::*;
 use std::{fs, time::Duration};
 use vsr_test_support::Directory;
 
-const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/sagas_0_1_5.bin");
+pub(crate) const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/sagas_0_1_5.bin");
 
 /// The saga `1` waits for its signal. `cancelled` was cancelled during its mail, and asks about its declined refund.
-fn code(cents: i64) -> Effects {
+pub(crate) fn code(cents: i64) -> Effects {
     saga(move |mut cx| async move {
         if cx.key() == "cancelled" {
             charge(&mut cx).await?;

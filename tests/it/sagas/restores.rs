@@ -61,7 +61,7 @@ async fn a_named_saga_asks_with_its_child_and_is_settled_after_it() {
     for _ in 0..2 {
         assert_eq!(group.system.question_saga("job", "1").await.unwrap().len(), 2);
     }
-    assert_refused(group.answer("child", Choice::Retry, None).await, "workflows release");
+    assert_refused(group.answer("child", Choice::Retry, None).await, "recovery continue");
 
     group.system.release_sagas().await.unwrap();
     assert_refused(group.answer("1", Choice::Failed, None).await, "in flight");

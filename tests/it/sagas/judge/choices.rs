@@ -37,6 +37,18 @@ impl Choices {
         Self { random: Some((random, faults_max)), has_deploys, ..Self::default() }
     }
 
+    /// Draws only circumstances.
+    pub(super) fn faultless(random: Random) -> Self {
+        Self { random: Some((random, 0)), ..Self::default() }
+    }
+
+    /// Makes room for a few more faults, unless it is faultless. Returns whether it has.
+    pub(super) fn renew(&mut self) -> bool {
+        let Some((_, faults_max @ 1..)) = &mut self.random else { return false };
+        *faults_max = (*faults_max).max(self.faults.len() + 3);
+        true
+    }
+
     pub(super) fn pick<T: Copy + Debug>(&mut self, subject: &str, options: &[T]) -> T {
         let number = self.offered.len();
         self.offered.push(options.iter().map(|option| format!("{option:?}")).collect());

@@ -2,9 +2,9 @@
 
 use super::{
     code::{Types, effects},
+    group::Group,
     world::world,
 };
-use crate::group::SagaGroup;
 use std::collections::BTreeSet;
 use vsr_actor::actors::workflows::WorkflowInfo;
 
@@ -33,10 +33,15 @@ impl Deploys {
     pub(super) fn release_for(&self, key: &str) -> Release {
         if self.guarded.contains(key) { First } else { self.release }
     }
+
+    /// The check before the deploy has not seen the journals that a restore brings back.
+    pub(super) fn forget_check(&mut self) {
+        self.accepted.clear();
+    }
 }
 
 /// May deploy, unless this history has done so. Adds what that has met to `situations`.
-pub(super) async fn draw(group: &mut SagaGroup<Types>, situations: &mut Vec<String>) {
+pub(super) async fn draw(group: &mut Group<'_>, situations: &mut Vec<String>) {
     if world(|world| !world.choices.has_deploys || world.deploys.release != First) {
         return;
     }
@@ -46,12 +51,12 @@ pub(super) async fn draw(group: &mut SagaGroup<Types>, situations: &mut Vec<Stri
         return;
     }
 
-    let stuck = group.system.workflows_needing_operator("job", None).await.unwrap().rows;
+    let stuck = group.system().workflows_needing_operator("job", None).await.unwrap().rows;
     let asking: Vec<_> = stuck.into_iter().filter(|saga| saga.question.is_some()).collect();
     let backup = group.backup().await;
     world(|world| world.deploys.release = release);
     let check = effects().check_backup::<Types, 0>(backup.join("backup"), |_, _| ()).unwrap();
-    group.deploy(effects());
+    group.deploy();
 
     situations.push(format!("{release:?}"));
     situations.extend((!asking.is_empty()).then(|| "a deploy during a question".into()));

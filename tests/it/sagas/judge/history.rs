@@ -3,7 +3,9 @@
 use super::{
     choices::Choices,
     code::{Job, PADDING, ROOT, Types, effects, is_unit},
-    deletions, deploys, expiry, losses, operator,
+    deletions, deploys, expiry,
+    group::Group,
+    losses, operator,
     program::{Part, is_well_formed},
     teller,
     world::{WORLD, World, world},
@@ -13,11 +15,13 @@ use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use vsr_actor::{
     Verdict,
-    actors::{ActorLimits, ActorSystem, inject::evict_workflows, workflows::*},
+    actors::{
+        ActorError, ActorLimits, ActorSystem, Failure, inject::evict_workflows, workflows::*,
+    },
 };
 
 /// A history that takes more rounds of a second never ends.
-const ROUNDS_MAX: u32 = 800;
+pub(super) const ROUNDS_MAX: u32 = 800;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Event {
@@ -49,7 +53,7 @@ const EVENTS: [Event; 10] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Starter {
+pub(super) enum Starter {
     Caller,
     Transaction,
 }
@@ -76,6 +80,14 @@ pub(super) struct History {
     pub(super) situations: Vec<String>,
 }
 
+/// What has happened so far.
+#[derive(Default)]
+pub(super) struct Log {
+    /// The kinds of the questions that have needed thought.
+    pub(super) questions: Vec<String>,
+    pub(super) situations: Vec<String>,
+}
+
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) -> History {
     WORLD.take();
@@ -87,19 +99,36 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
     let _latency = group.cluster.rule(|_, _, _| Verdict::Delay(SECOND / 100));
     start(&group.system, Job::Run(program.into(), None)).await;
 
-    let mut situations = Vec::new();
-    let mut questions = Vec::new();
-    let sagas = drive(&mut group, &mut questions, &mut situations).await;
+    let mut log = Log::default();
+    drive(&mut Group::Plain(&mut group), ROUNDS_MAX, &mut log).await;
+    let sagas = judge(&group.system, program, &mut log).await;
+
+    let is_right = world(|world| world.violations.is_empty());
+    if is_right && sagas.iter().all(|saga| saga.ended_at.is_some()) {
+        look_up_later(&mut group, &sagas, &mut log.situations).await;
+    }
+    group.stop().await;
+    History { world: WORLD.take(), situations: log.situations }
+}
+
+/// Compares the results with the books, and returns all sagas.
+pub(super) async fn judge(
+    system: &ActorSystem,
+    program: &[Part],
+    log: &mut Log,
+) -> Vec<WorkflowInfo> {
+    let Log { questions, situations } = log;
+    let sagas = sagas(system).await;
     let has_asked = !questions.is_empty();
-    situations.extend(questions);
+    situations.append(questions);
 
     world(World::deliver_late_requests);
-    let is_right = operator::standing(&group.system).await == believed(&sagas);
+    let is_right = operator::standing(system).await == believed(&sagas);
     let is_left = |saga: &WorkflowInfo| saga.ended_at.is_none() && !has_dropped(saga);
     let violations = [
         (sagas.iter().any(is_left), "never ends"),
         (!is_right, "wrong books"),
-        (group.system.stats().await.unwrap().dead_letters > 0, "dead letter"),
+        (system.stats().await.unwrap().dead_letters > 0, "dead letter"),
         (
             has_asked && is_well_formed(program) && !world(|world| world.may_ask),
             "needless question",
@@ -112,19 +141,16 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
     });
 
     for saga in &sagas {
-        losses::check(&group.system, &saga.key).await;
+        losses::check(system, &saga.key).await;
         situations.extend(saga.possible_loss.as_ref().map(|_| "a possible loss".into()));
     }
 
     if !world(|world| world.violations.is_empty()) {
-        describe(&group, &sagas).await;
-    } else if sagas.iter().all(|saga| saga.ended_at.is_some()) {
-        look_up_later(&mut group, &sagas, &mut situations).await;
+        describe(system, &sagas).await;
     }
     situations
         .extend(sagas.iter().filter(|saga| saga.key == ROOT).map(|saga| saga.status.to_string()));
-    group.stop().await;
-    History { world: WORLD.take(), situations }
+    sagas
 }
 
 async fn start(system: &ActorSystem, job: Job) {
@@ -135,7 +161,10 @@ async fn start(system: &ActorSystem, job: Job) {
         world.padding = world.choices.pick_evenly("padding", &PADDINGS);
         world.choices.pick_evenly("starter", &[Starter::Caller, Starter::Transaction])
     });
+    start_by(system, starter, job).await;
+}
 
+pub(super) async fn start_by(system: &ActorSystem, starter: Starter, job: Job) {
     match starter {
         Starter::Caller => assert!(system.workflow(ROOT).start(job).await.unwrap()),
         Starter::Transaction => {
@@ -158,7 +187,7 @@ async fn look_up_later(
 
     expiry::wait(&group.system, sagas).await;
     if let AfterExpiryAnd(event) = lookup {
-        cause(group, event).await;
+        cause(&mut Group::Plain(group), event).await;
     }
     expiry::look_up(&group.system, sagas).await;
     situations.push(format!("{lookup:?}"));
@@ -168,44 +197,43 @@ fn has_dropped(saga: &WorkflowInfo) -> bool {
     saga.stuck.as_ref().is_some_and(|reason| reason.contains("has dropped an undoable"))
 }
 
-/// Returns all sagas with their results.
-async fn drive(
-    group: &mut SagaGroup<Types>,
-    questions: &mut Vec<String>,
-    situations: &mut Vec<String>,
-) -> Vec<WorkflowInfo> {
+/// Draws faults and answers questions, until all sagas have ended or the rounds are over.
+pub(super) async fn drive(group: &mut Group<'_>, rounds: u32, log: &mut Log) {
     let mut last_choice = None;
-    for round in 0..ROUNDS_MAX {
+    for round in 0..rounds {
         // While nothing else happens, one moment is as good as the next.
         if last_choice != Some(world(|world| (world.choices.count(), world.approvals.len()))) {
-            deploys::draw(group, situations).await;
+            deploys::draw(group, &mut log.situations).await;
             let event = world(|world| world.choices.pick(&format!("round {round}"), &EVENTS));
             let deletion = deletions::draw();
             last_choice = Some(world(|world| (world.choices.count(), world.approvals.len())));
             cause(group, event).await;
-            deletions::carry_out(&group.system, deletion, situations).await;
+            deletions::carry_out(group.system(), deletion, &mut log.situations).await;
         }
-        operator::approve(&group.system).await;
+        operator::approve(group.system()).await;
         sleep(if round == 0 { SECOND / 2 } else { SECOND }).await;
 
-        let counts = group.system.stats().await.unwrap().workflows[Job::NAME];
+        let counts = group.system().stats().await.unwrap().workflows[Job::NAME];
         if counts.running + counts.stuck == 0 {
             break;
         } else if counts.stuck > 0 {
-            deploys::draw(group, situations).await;
-            operator::attend(&group.system, questions).await;
+            deploys::draw(group, &mut log.situations).await;
+            operator::attend(group.system(), log).await;
         }
     }
+}
 
+/// Returns all sagas with their results.
+pub(super) async fn sagas(system: &ActorSystem) -> Vec<WorkflowInfo> {
     let mut sagas = Vec::new();
-    for listed in group.system.workflows(Job::NAME, None).await.unwrap() {
-        sagas.extend(group.system.workflow::<Job>(listed.key).status().await.unwrap());
+    for listed in system.workflows(Job::NAME, None).await.unwrap() {
+        sagas.extend(system.workflow::<Job>(listed.key).status().await.unwrap());
     }
     sagas
 }
 
-async fn cause(group: &mut SagaGroup<Types>, event: Event) {
-    let system = group.system.clone();
+async fn cause(group: &mut Group<'_>, event: Event) {
+    let system = group.system().clone();
     world(|world| {
         // A step from before a failover may have begun, and a delay may use up a deadline or a key's lifetime.
         world.may_go_on |= !matches!(event, Nothing | Cancellation | CancelledChild | Eviction);
@@ -223,7 +251,12 @@ async fn cause(group: &mut SagaGroup<Types>, event: Event) {
             let sagas = system.workflows(Job::NAME, None).await.unwrap();
             let key = sagas.into_iter().map(|saga| saga.key).max().unwrap();
             world(|world| world.may_ask |= key.ends_with("undo"));
-            system.cancel_workflow(Job::NAME, &key).await.unwrap();
+            match system.cancel_workflow(Job::NAME, &key).await {
+                // A stand-in for a lost child takes no input.
+                Err(ActorError::Failed(Failure::NoWorkflow))
+                    if matches!(group, Group::Archived(_)) => {}
+                cancelled => _ = cancelled.unwrap(),
+            }
         }
         Failover => group.fail_over().await,
         Eviction => evict_workflows(true),
@@ -243,8 +276,10 @@ async fn cause(group: &mut SagaGroup<Types>, event: Event) {
                 system.discard_effects(Some(effect.id)).await.unwrap();
             }
         }
-        Restore(seconds) if !group.is_restored() => restore(group, seconds).await,
-        Restore(_) => {}
+        Restore(seconds) => match group {
+            Group::Plain(group) if !group.is_restored() => restore(group, seconds).await,
+            _ => {}
+        },
     }
 }
 
@@ -271,7 +306,7 @@ async fn restore(group: &mut SagaGroup<Types>, lost_seconds: u32) {
 }
 
 /// Returns the work for which the results vouch.
-fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
+pub(super) fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
     let units = sagas.iter().filter(|saga| is_unit(&saga.key));
     let outputs = units.filter_map(|saga| saga.output.as_ref());
     outputs
@@ -281,14 +316,14 @@ fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
         .collect()
 }
 
-async fn describe(group: &SagaGroup<Types>, sagas: &[WorkflowInfo]) {
-    println!("standing: {:?}", operator::standing(&group.system).await);
+async fn describe(system: &ActorSystem, sagas: &[WorkflowInfo]) {
+    println!("standing: {:?}", operator::standing(system).await);
     for saga in sagas {
         println!("{} is {}: {:?} {:?}", saga.key, saga.status, saga.error, saga.stuck);
         if let Some(loss) = &saga.possible_loss {
             println!("  a possible loss: {loss}");
         }
-        let timeline = group.system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
+        let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
         for entry in timeline.entries.iter().take(30) {
             let time = (entry.started_at - saga.started_at) / 1_000_000;
             println!("  {time} ms: {entry} {}", entry.error.as_deref().unwrap_or_default());

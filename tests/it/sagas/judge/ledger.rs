@@ -1,7 +1,7 @@
 //! The actor that sagas call, with its refusals and its bugs.
 
 use super::world::world;
-use std::{collections::BTreeMap, panic::resume_unwind};
+use std::{collections::BTreeMap, mem, panic::resume_unwind};
 use vsr_actor::actors::prelude::*;
 
 /// The reply of a refusal that has changed the ledger.
@@ -58,6 +58,10 @@ fn draw_reply(name: &str, change: i64) -> Reply {
         if name.ends_with("book") {
             world.may_go_on = true;
             return Accepted;
+        }
+
+        if change > 0 && mem::take(&mut world.lacks_deposit) {
+            return RefusedCleanly;
         }
 
         let replies: &[_] = if world.choices.has_incidents {

@@ -1,6 +1,6 @@
 //! Checks that a saga is a possible loss exactly if a bug or a lost signal calls for an operator.
 
-use super::{code::Job, ledger::CHANGING_REFUSAL, world::world};
+use super::{code::Job, ledger::CHANGING_REFUSAL, records::RAN_AGAIN, world::world};
 use std::collections::BTreeSet;
 use vsr_actor::actors::{
     Failure,
@@ -55,7 +55,9 @@ pub(super) async fn check(system: &ActorSystem, key: &str) {
         (saga.unread_signals > 0, "hides an unread signal"),
     ];
     let has_cause = causes.iter().any(|(holds, _)| *holds);
-    let may_be_marked = has_cause || timeline.entries.iter().any(is_unseen_deletion);
+    let has_run_again = saga.possible_loss.as_ref().is_some_and(|loss| loss.contains(RAN_AGAIN));
+    let may_be_marked =
+        has_cause || has_run_again || timeline.entries.iter().any(is_unseen_deletion);
 
     world(|world| {
         world.report(is_marked && !may_be_marked, "a possible loss without a cause");

@@ -6,19 +6,27 @@ mod choices;
 mod code;
 mod deletions;
 mod deploys;
+mod disasters;
 mod expiry;
+mod group;
 mod history;
 mod ledger;
 mod losses;
 mod operator;
 mod program;
+mod records;
+mod recovery;
 mod teller;
 mod world;
 
 use choices::Choices;
+use disasters::Sequel;
 use history::{History, play};
 use program::{Part::*, Program, catch};
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
 use vsr_actor::actors::{
     inject::{Bug, Clause, remove_clause, with_bug},
     workflows::saga::Role,
@@ -134,27 +142,77 @@ fn a_child_that_was_settled_after_a_restore_can_run_again() {
     assert_right([play_seed(459)].into_iter(), &["Restored", "NotDone"]);
 }
 
-#[test]
-fn larger_sagas_from_seeds_are_right() {
+fn seeds() -> Range<u64> {
     let variable =
         |name| std::env::var(name).ok().map(|value| value.parse::<u64>().expect("it is a number"));
     let first = variable("VSR_SEED").unwrap_or(0);
-    let count = variable("VSR_SEEDS").unwrap_or(SEEDS);
-
-    let histories = (first..first + count).map(play_seed);
-    let all =
-        [COMMON, &["NotDone", "AbortedAfterCommit", "a deleted root", "a deleted child"]].concat();
-    assert_right(histories, if count < SEEDS { &[] } else { &all });
+    first..first + variable("VSR_SEEDS").unwrap_or(SEEDS)
 }
 
-/// `hint` only shortens the search, so it need not change with the draws.
-fn assert_found_by_a_seed(switch: &str, hint: u64, violation: &str) {
+/// A few seeds cannot meet every situation.
+fn assert_seeds_are_right(play: impl Fn(u64) -> (String, History), expected: &[&str]) {
+    let has_enough = seeds().count() as u64 >= SEEDS;
+    assert_right(seeds().map(play), if has_enough { expected } else { &[] });
+}
+
+#[test]
+fn larger_sagas_from_seeds_are_right() {
+    let all =
+        [COMMON, &["NotDone", "AbortedAfterCommit", "a deleted root", "a deleted child"]].concat();
+    assert_seeds_are_right(play_seed, &all);
+}
+
+fn play_recovery(seed: u64, sequel: Sequel) -> (String, History) {
+    let mut random = Random(seed);
+    let program = if seed.is_multiple_of(3) {
+        let mut programs = program::realistic();
+        programs.swap_remove(random.below(programs.len() as u64) as usize)
+    } else {
+        program::draw(&mut random, 2)
+    };
+    let replicas = random.pick(&[1, 1, 3]);
+
+    // Only a history without other faults shows whether a question after a rewind is needless.
+    let mut choices = match seed % 4 {
+        0 => Choices::faultless(random),
+        rest => Choices::drawn(random, rest != 1),
+    };
+    choices.has_incidents = seed.is_multiple_of(5);
+    (format!("seed {seed}, {program:?}"), disasters::play(&program, choices, replicas, sequel))
+}
+
+#[test]
+fn sagas_are_right_after_disasters_and_rewinds() {
+    let expected = [
+        "Disaster with ArchiveFirst",
+        "Disaster with EffectsFirst",
+        "RewindBeforeStart with ArchiveFirst",
+        "RewindAfterStart with EffectsFirst",
+        "a shown payment",
+        "an unknown payment",
+        "a stand-in",
+        "a catch-up",
+        "Restored",
+        "RaisesPrices",
+        "cancelled",
+    ];
+    assert_seeds_are_right(|seed| play_recovery(seed, Sequel::Recorded), &expected);
+}
+
+/// Returns that seed. `hint` only shortens the search, so it need not change with the draws.
+fn assert_found_by_a_seed(
+    play: impl Fn(u64) -> (String, History),
+    switch: &str,
+    hint: u64,
+    violation: &str,
+) -> u64 {
     let seed = (hint..SEEDS).chain(0..hint).find(|seed| {
-        let (_, history) = play_seed(*seed);
+        let (_, history) = play(*seed);
         history.world.violations.contains(violation)
     });
     let seed = seed.unwrap_or_else(|| panic!("{switch}, no seed has: {violation}"));
     println!("{switch}, seed {seed} has: {violation}");
+    seed
 }
 
 #[test]
@@ -173,7 +231,7 @@ fn the_seeds_find_each_hidden_outcome_and_loss() {
     ];
     for (clause, hint, violation) in cases {
         remove_clause(Some(clause));
-        assert_found_by_a_seed(&format!("without {clause:?}"), hint, violation);
+        assert_found_by_a_seed(play_seed, &format!("without {clause:?}"), hint, violation);
         remove_clause(None);
     }
 }
@@ -185,7 +243,39 @@ fn the_seeds_find_each_bug_that_frees_a_key() {
         (Bug::StartKeptKey, "a transaction takes a taken key"),
     ];
     for (bug, violation) in cases {
-        with_bug(bug, || assert_found_by_a_seed(&format!("with {bug:?}"), 0, violation));
+        with_bug(bug, || assert_found_by_a_seed(play_seed, &format!("with {bug:?}"), 0, violation));
+    }
+}
+
+/// Its debit can be refused after the restore, although the wire is paid. Few larger sagas meet that.
+fn play_payout(seed: u64) -> (String, History) {
+    let choices = Choices::drawn(Random(seed), false);
+    (format!("seed {seed}"), disasters::play(&[Debit, Wire], choices, 1, Sequel::Recorded))
+}
+
+#[test]
+fn the_seeds_find_a_saga_that_ignores_its_lost_run() {
+    use Clause::*;
+
+    let play_larger: fn(_) -> _ = |seed| play_recovery(seed, Sequel::Recorded);
+    let cases = [
+        (AskUnderLostKey, play_larger, 73, "pays twice"),
+        (AskUnderLostKey, play_larger, 36, "refunds by mistake"),
+        (KeepToRecord, play_payout, 0, "wrong books"),
+    ];
+    for (clause, play, hint, violation) in cases {
+        remove_clause(Some(clause));
+        let seed = assert_found_by_a_seed(play, &format!("without {clause:?}"), hint, violation);
+        remove_clause(None);
+        assert_right([play(seed)].into_iter(), &["a catch-up"]);
+    }
+}
+
+#[test]
+fn the_seeds_find_a_restore_that_records_nothing() {
+    for (hint, violation) in [(2, "hides a lost payment"), (10, "pays twice")] {
+        let play = |seed| play_recovery(seed, Sequel::Ignored);
+        assert_found_by_a_seed(play, "without a provenance", hint, violation);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{
     code::{APART, Job},
     deploys,
+    history::{self, Log},
     ledger::Ledger,
     losses,
     world::{DAY, Request, world},
@@ -73,24 +74,59 @@ fn is_lost(name: &str) -> bool {
     })
 }
 
-/// Adds the kind of each question to `questions`.
-pub(super) async fn attend(system: &ActorSystem, questions: &mut Vec<String>) {
+pub(super) async fn attend(system: &ActorSystem, log: &mut Log) {
     let sagas = system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows;
     // A possible loss can wait.
     for saga in sagas.into_iter().filter(|saga| saga.possible_loss.is_none()) {
         let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
         if let Some(question) = timeline.question {
-            questions.push(format!("{:?}", question.kind));
+            if question.choices.contains(&Choice::CatchUp) {
+                log.situations.push("a catch-up".into());
+                catch_up(system, &saga.key, &question).await;
+                continue;
+            }
+            if stands_in(&question) && !is_abandoned(system, &saga.key).await {
+                log.situations.push("a stand-in".into());
+                continue;
+            }
+
+            log.questions.push(format!("{:?}", question.kind));
             // A cancellation waits for the answer.
             world(|world| world.may_go_on = true);
             check_completeness(system, &saga.key, &question).await;
             answer(system, &saga.key, question).await;
-        } else {
-            deploys::guard(&saga.key, &timeline.info.stuck.unwrap_or_default());
+        } else if let Some(reason) = timeline.info.stuck {
+            deploys::guard(&saga.key, &reason);
             system.set_limits(ActorLimits::default()).await.unwrap();
             system.retry_workflow(Job::NAME, &saga.key).await.unwrap();
         }
     }
+}
+
+async fn catch_up(system: &ActorSystem, key: &str, question: &Question) {
+    let answer = OperatorAnswer::new(question.number, Choice::CatchUp);
+    match system.answer_saga(Job::NAME, key, answer).await {
+        // Its parent may have answered for it.
+        Err(error) if error.to_string().contains("replaced") => {}
+        answered => answered.unwrap(),
+    }
+}
+
+/// Whether the saga only shows a lost run, and waits for what has started that.
+fn stands_in(question: &Question) -> bool {
+    question.kind == QuestionKind::Restored && !question.choices.contains(&Choice::Resume)
+}
+
+/// Whether no saga is left that could start this stand-in again. Its parent may just have done so.
+async fn is_abandoned(system: &ActorSystem, key: &str) -> bool {
+    let sagas = history::sagas(system).await;
+    for saga in sagas.iter().filter(|saga| saga.ended_at.is_none() || saga.key == key) {
+        let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
+        if !timeline.question.as_ref().is_some_and(stands_in) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Checks that a question names all of the saga's own work that stands, apart from that of a lost run.
@@ -117,6 +153,7 @@ async fn answer(system: &ActorSystem, key: &str, question: Question) {
         QuestionKind::Unknown if key.ends_with("undo") => &[Investigates, Retries],
         QuestionKind::Unknown => &[Investigates, Retries, RetriesNextDay, Settles],
         QuestionKind::NotDone => &[Retries, Settles],
+        QuestionKind::Restored if stands_in(&question) => &[Settles],
         QuestionKind::Restored => &[compare_with_lost_run(system, key, &question).await],
         _ => &[Settles],
     };
@@ -155,7 +192,10 @@ async fn answer(system: &ActorSystem, key: &str, question: Question) {
         Settles => return,
     };
 
-    world(|world| world.notes.add_answer(key, &question, choice));
+    world(|world| {
+        world.notes.add_answer(key, &question, choice);
+        world.records.vouched.clear();
+    });
 
     let mut answer = OperatorAnswer::new(question.number, choice);
     if habit == Completes {
@@ -233,6 +273,7 @@ async fn take_back(system: &ActorSystem, key: &str) -> bool {
 pub(super) async fn write_off(system: &ActorSystem, is_own: impl Fn(&str) -> bool) {
     let standing = standing(system).await;
     world(|world| {
+        world.has_written_off = true;
         world.late.retain(|sent| !is_own(&sent.saga));
         // A child that is started again has new keys, so it could never match the work of the lost run.
         world.lost.retain(|sent| !is_own(&sent.saga));

@@ -28,7 +28,7 @@ pub(super) async fn try_start(system: &ActorSystem, key: &str, job: Job) -> bool
     is_started
 }
 
-async fn fees(system: &ActorSystem) -> u64 {
+pub(super) async fn fees(system: &ActorSystem) -> u64 {
     let (teller, _) = system.actor::<Teller>("main").state().await.unwrap();
     teller.fees
 }

@@ -1,6 +1,6 @@
 //! The provider, and all that is seen from outside of the group. A day lasts 48 seconds here.
 
-use super::{choices::Choices, code::Job, deploys::Deploys, losses::Notes};
+use super::{choices::Choices, code::Job, deploys::Deploys, losses::Notes, records::Records};
 use crate::{bank::Declined, group::SECOND};
 use std::{
     cell::RefCell,
@@ -54,6 +54,7 @@ pub(super) struct Sent {
     pub(super) saga: String,
     pub(super) key: String,
     pub(super) request: Request,
+    pub(super) at: Instant,
 }
 
 #[derive(Default)]
@@ -61,6 +62,7 @@ pub(super) struct World {
     pub(super) choices: Choices,
     pub(super) deploys: Deploys,
     pub(super) notes: Notes,
+    pub(super) records: Records,
     /// How often each piece of work stands.
     pub(super) books: BTreeMap<String, i64>,
     /// By their keys. `None` is a 500. They are forgotten after a day.
@@ -89,8 +91,12 @@ pub(super) struct World {
 
     /// The keys that were not done when an operator asked for a retry.
     pub(super) spent_keys: BTreeSet<String>,
-    /// The attempts after the backup.
+    /// The attempts that a restore has lost, as far as the operator knows them.
     pub(super) lost: Vec<Sent>,
+    /// Whether an operator has taken work back by hand.
+    pub(super) has_written_off: bool,
+    /// Whether the ledger refuses the next debit, because a restore has lost the money for that.
+    pub(super) lacks_deposit: bool,
     pub(super) cancelled_at: Option<Instant>,
     /// Whether a commit or a delay lets work go on after a cancellation.
     pub(super) may_go_on: bool,
@@ -133,6 +139,20 @@ impl World {
         self.in_flight.retain(|saga, _| !saga.starts_with(key));
     }
 
+    /// Forgets what held only for the group that a restore from the archive replaces.
+    pub(super) fn begin_again(&mut self) {
+        // The replays say again what the restored sagas rely on.
+        self.basis.clear();
+        self.spent_keys.clear();
+        self.deploys.forget_check();
+        self.may_go_on = true;
+
+        if self.choices.renew() {
+            self.lacks_deposit = self.choices.pick_evenly("lost deposit", &[false, false, true]);
+            self.may_ask |= self.lacks_deposit;
+        }
+    }
+
     /// Checks that the attempt may begin now.
     fn watch(&mut self, request: &Request, attempt: &Attempt) -> Arc<()> {
         let must_finish = matches!(request, Request::Do(name) if !name.ends_with("authorise"))
@@ -142,6 +162,7 @@ impl World {
             self.violations.insert("works after a cancellation");
         }
 
+        self.check_against_records(&attempt.key, request);
         if self.spent_keys.contains(&attempt.key) {
             self.violations.insert("retries a declined key");
         }
@@ -160,7 +181,12 @@ impl World {
         Attempt { key, actor, .. }: Attempt,
         request: Request,
     ) -> (Fate, Option<bool>) {
-        let sent = Sent { saga: actor.key().into(), key: key.clone(), request: request.clone() };
+        let sent = Sent {
+            saga: actor.key().into(),
+            key: key.clone(),
+            request: request.clone(),
+            at: Instant::now(),
+        };
         self.attempts.push(sent.clone());
         if let Some((stored_at, answer)) = self.answers.get(&key) {
             if stored_at.elapsed() >= DAY {
@@ -225,6 +251,7 @@ impl World {
             Request::Do(name) => {
                 self.may_go_on |= name.ends_with("wire");
                 *self.books.entry(name.clone()).or_default() += 1;
+                self.report(self.books[name] > 1, "pays twice");
             }
             Request::Refund(names) => {
                 for name in names {

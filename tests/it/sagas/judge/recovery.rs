@@ -1,0 +1,66 @@
+//! An operator who does only what the command `recovery` says, up to the questions.
+
+use super::{
+    code::{Job, ROOT, Types},
+    history::Starter,
+    teller,
+    world::world,
+};
+use crate::{archived::ArchivedGroup, group::SECOND};
+use std::collections::BTreeSet;
+use tokio::time::sleep;
+use vsr_actor::actors::{Failure, prelude::*, workflows::Workflow as _};
+
+/// When the lost start is repeated.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Repeat {
+    DuringHold,
+    AfterHold,
+}
+
+pub(super) async fn follow_summary(group: &ArchivedGroup<Types>, starter: Starter, job: Job) {
+    let system = &group.system;
+    let named: BTreeSet<_> =
+        world(|world| world.records.unknown.iter().map(|sent| sent.saga.clone()).collect());
+    let repeat = world(|world| {
+        world.choices.pick_evenly("repeat", &[Repeat::DuringHold, Repeat::AfterHold])
+    });
+
+    // Only a saga that exists can be questioned.
+    if repeat == Repeat::DuringHold || !named.is_empty() {
+        repeat_start(system, starter, job.clone()).await;
+    }
+    for key in named {
+        question(system, &key).await;
+    }
+
+    group.end_holds().await;
+    sleep(SECOND / 10).await;
+    repeat_start(system, starter, job).await;
+}
+
+/// A repeat is harmless if the restored data has the start.
+async fn repeat_start(system: &ActorSystem, starter: Starter, job: Job) {
+    match starter {
+        Starter::Caller => _ = system.workflow(ROOT).start(job).await.unwrap(),
+        Starter::Transaction => {
+            teller::try_start(system, ROOT, job).await;
+            let fees = teller::fees(system).await;
+            world(|world| world.report(fees != 1, "a fee does not match its start"));
+        }
+    }
+}
+
+/// Only its parent can start a child again, so that is questioned in place of a child that does not run.
+async fn question(system: &ActorSystem, mut key: &str) {
+    loop {
+        match system.question_saga(Job::NAME, key).await {
+            Ok(asking) if !asking.is_empty() => return,
+            Ok(_) | Err(ActorError::Failed(Failure::NoWorkflow)) => {}
+            Err(error) => panic!("{error}"),
+        }
+
+        let Some((parent, _)) = key.rsplit_once(':') else { return };
+        key = parent;
+    }
+}

@@ -1,0 +1,122 @@
+//! What a group knows after a restore from its archive, and how its sagas catch up.
+
+mod idempotency;
+mod records;
+mod starts;
+mod stored;
+mod summaries;
+
+use crate::{
+    archived::{ArchivedGroup, Order},
+    bank::*,
+};
+use tokio::time::advance;
+use vsr_actor::actors::Archived;
+
+type Shop = ArchivedGroup<(Account, Teller, Run<Job>)>;
+
+/// Starts jobs for a fee.
+#[derive(Default, Serialize, Deserialize)]
+struct Teller {
+    fees: u64,
+}
+
+#[vsr_actor::actor(name = "teller")]
+impl Teller {
+    #[transaction]
+    fn open(&mut self, tx: &mut Transaction<Self>, key: String) -> Result<(), KeyTaken> {
+        self.fees += 1;
+        tx.try_start(key, Job)
+    }
+
+    #[message]
+    fn notify(&mut self, cx: &mut ActorContext<Self>) {
+        cx.effect(Letter);
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Letter;
+
+impl Effect for Letter {
+    const NAME: &str = "letter";
+    type Actor = Teller;
+    type Output = ();
+
+    fn into_message(self, _: Result<(), GaveUp>) -> Option<<Teller as Actor>::Message> {
+        None
+    }
+}
+
+async fn order(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    cx.undoable(book(-100), |_| book(100)).await?;
+    if cx.signal(HOUR).await? != Some(true) {
+        return cx.abort("not approved");
+    }
+    charge(&mut cx).await?;
+    cx.irreversible(bank("wire", 100)).await
+}
+
+impl Jobs for Shop {
+    fn system(&self) -> &ActorSystem {
+        &self.system
+    }
+}
+
+impl Shop {
+    async fn open(effects: Effects) -> Self {
+        Self::new(1, effects, Order::ArchiveFirst).await
+    }
+
+    /// Starts the saga `1`, and returns a moment at which it waits.
+    async fn begin(&self) -> u64 {
+        self.job("1").start(Job).await.unwrap();
+        sleep(5 * SECOND).await;
+        self.moment().await
+    }
+
+    /// Approves the saga `1`, and returns its result.
+    async fn approve(&self) -> Result<i64, WorkflowError> {
+        self.job("1").signal(true).await.unwrap();
+        self.result().await
+    }
+
+    /// Returns whether a transaction has started the saga.
+    async fn try_start(&self, key: &str) -> bool {
+        let teller = self.system.actor::<Teller>("main");
+        teller.invoke(Open { key: key.into() }).await.unwrap().is_ok()
+    }
+
+    /// Like a rewind, with so many hours between the stop and the restore.
+    async fn rewind_after(&mut self, hours: u32, op: u64) {
+        self.stop().await;
+        advance(hours * HOUR).await;
+        self.restore(Some(op)).await;
+    }
+
+    /// Ends the holds, lets the saga `1` catch up, and checks that the bank hears nothing of that.
+    async fn catch_up(&self) {
+        let before = requests();
+        self.end_holds().await;
+        self.answer("1", Choice::CatchUp, None).await.unwrap();
+        sleep(MINUTE).await;
+        assert_eq!(requests(), before);
+    }
+
+    async fn findings(&self) -> Archived {
+        self.summary().await.archived.expect("the data has come from an archive")
+    }
+
+    /// Returns the numbers of the continued, the later and the harmless sagas.
+    async fn lost_sagas(&self) -> [u64; 3] {
+        let Archived { continued_sagas, later_sagas, harmless_sagas, .. } = self.findings().await;
+        [continued_sagas, later_sagas, harmless_sagas]
+    }
+}
+
+/// Describes the recorded operations that have an effect, and the end.
+fn outline(question: &Question) -> Vec<String> {
+    let counts = |entry: &&TimelineEntry| entry.has_effect || entry.to_string().starts_with("end");
+    let entries = question.recorded.iter().filter(counts);
+    entries.map(|entry| format!("{entry}: {}", entry.status)).collect()
+}
