@@ -135,12 +135,12 @@ impl Catalog {
         of_log.into_iter().chain(of_bases).max_by_key(|point| point.op)
     }
 
-    /// Returns whether effects were waiting for the archive when its log ended (A8).
+    /// Returns whether all replicas that have written the end of the log make effects wait for the archive (A8).
     #[must_use]
     pub fn has_held_effects(&self) -> bool {
         let end = self.chunks.last().map(|chunk| chunk.end);
         let mut last = self.chunks.iter().rev().take_while(|chunk| Some(chunk.end) == end);
-        last.any(|chunk| chunk.holds_effects)
+        end.is_some() && last.all(|chunk| chunk.holds_effects)
     }
 
     /// Returns how far the log continues from `start`.

@@ -19,6 +19,9 @@ pub struct Provenance<'a> {
     pub location: &'a str,
     /// Whether another group has written the archive since the line's end, and may have acted on the same data.
     pub has_later_line: bool,
+    /// Whether the servers' settings show that the group has given up waiting for the archive. It may have done that
+    /// during an outage of the store, which the archive cannot know.
+    pub has_given_up_waiting: bool,
 }
 
 /// The sending end.
@@ -87,7 +90,7 @@ impl Feed<'_> {
             end_op: end.op,
             end_time: end.time,
             is_last: is_last && !provenance.has_later_line,
-            has_held_effects: catalog.has_held_effects(),
+            has_held_effects: catalog.has_held_effects() && !provenance.has_given_up_waiting,
         })
     }
 }

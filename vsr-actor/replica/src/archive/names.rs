@@ -125,7 +125,7 @@ pub struct Chunk {
     /// Its writer knew that the archive has all operations after this one, up to `after`. So a replica that starts
     /// need not list them, and a missing chunk differs from a gap.
     pub since: u64,
-    /// Whether its writer was the primary, and made effects wait for the archive.
+    /// Whether its writer makes effects wait for the archive, whenever it is the primary.
     pub holds_effects: bool,
     /// Its key.
     pub key: KeyId,

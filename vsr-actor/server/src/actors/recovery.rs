@@ -27,7 +27,7 @@ pub(super) struct RecoveryCommand {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Ends the holds of effects and sagas, as `effects resume` and `workflows release` do together.
+    /// Ends the holds of effects and sagas that the restore or the force has begun. Holds of single effects stay.
     ///
     /// Sagas that ask keep waiting for their answers. Never run it on a copy that can reach your real providers.
     Continue {
@@ -59,18 +59,10 @@ pub(super) fn summary(stats: &Stats) -> String {
     };
 
     let mut lines = vec![data_end(restore), holds(stats)];
-    lines.extend(held_types(stats));
     lines.extend(restore.archived.iter().flat_map(recorded));
-    lines.push(match restore.unknown_since() {
-        Some(time) => format!("Only your providers know what the lost group has sent them after {}.", exact(time)),
-        None => "Effects and steps have waited for the archive, so it knows every request that a provider has received.".into(),
-    });
+    lines.push(knowledge(restore));
 
-    let steps = if is_held(stats) {
-        [preparations(restore), vec![continuation(restore)]].concat()
-    } else {
-        Vec::new()
-    };
+    let steps = if is_held(stats) { steps_during_hold(restore) } else { Vec::new() };
     let steps: Vec<_> = steps.into_iter().chain(answers(stats, restore)).collect();
     lines.push(if steps.is_empty() { "\nNothing is left to do.".into() } else { numbered(&steps) });
     lines.join("\n") + "\n"
@@ -82,18 +74,14 @@ pub(super) async fn end_holds(system: &ActorSystem, stats: &Stats, is_confirmed:
     }
 
     let is_prepared =
-        stats.last_restore.as_ref().is_some_and(|restore| preparations(restore).is_empty());
+        stats.last_restore.as_ref().is_some_and(|restore| restore.unknown_since().is_none());
     if !is_prepared && !is_confirmed {
         return Err("nothing was changed, because the group could repeat or contradict work that it has lost. Take the \
             steps that `recovery` lists first, and then add --yes"
             .into());
     }
 
-    // A repeat after a failure between the two finds one of them still held.
-    system.release_sagas().await?;
-    if stats.effects_held_after_restore {
-        system.resume_effects().await?;
-    }
+    system.end_restore_holds().await?;
 
     let steps =
         stats.last_restore.as_ref().map(|restore| answers(stats, restore)).unwrap_or_default();
@@ -124,12 +112,21 @@ fn holds(stats: &Stats) -> String {
     }
 }
 
-/// An operator may have held these for another reason, and must not lose that hold without notice.
-fn held_types(stats: &Stats) -> Option<String> {
-    let names: Vec<_> = stats.held_effect_types.iter().map(|name| json::word(name)).collect();
-    (stats.effects_held_after_restore && !names.is_empty()).then(|| {
-        format!("An operator has also held the effects of type {}. `recovery continue` ends that hold too.", names.join(", "))
-    })
+fn knowledge(restore: &LastRestore) -> String {
+    let archive_end =
+        restore.archived.as_ref().map_or(restore.data_end, |archived| archived.end_time);
+    match restore.unknown_since() {
+        Some(time) => format!(
+            "Only your providers know what the lost group has sent them after {}.",
+            exact(time)
+        ),
+        None => format!(
+            "Effects and steps have waited for the archive, so it knows every request that a provider has received. That \
+             does not hold if any group has run on this data after {} without --archive-before-effects, or with another \
+             archive. In that case, ask your providers, and run `workflows question` first.",
+            exact(archive_end)
+        ),
+    }
 }
 
 /// Describes the part of the archive that the restore has left out.
@@ -144,18 +141,18 @@ fn recorded(archived: &Archived) -> Vec<String> {
             "saga",
             "of the restored data went on. Each asks before it acts.",
         ),
-        (archived.later_sagas, "saga", "began, and may have reached a provider. Each asks too."),
+        (archived.later_sagas, "saga", "began, and may have dealt with a provider. Each asks too."),
         (
             archived.harmless_sagas,
             "saga",
-            "began, and reached no provider. A new start under such a key asks.",
+            "began, and had no step and no signal. They are lost, and a new start under such a key asks.",
         ),
     ];
     let findings = findings.into_iter().filter(|(number, ..)| *number > 0);
     let sagas = findings.map(|(number, noun, rest)| format!("- {} {rest}", count(number, noun)));
     let effects = archived.other_effects.iter().map(|(name, number)| {
         format!(
-            "- {} of the type {} may have reached a provider. No question shows these.",
+            "- {} named {} may have reached a provider. No question shows these, so the restore has held that name.",
             count(*number, "request"),
             json::word(name)
         )
@@ -168,53 +165,71 @@ fn recorded(archived: &Archived) -> Vec<String> {
     [heading].into_iter().chain(sagas).chain(effects).collect()
 }
 
-/// Returns what an operator must do before the holds may end.
-fn preparations(restore: &LastRestore) -> Vec<String> {
+fn steps_during_hold(restore: &LastRestore) -> Vec<String> {
     let is_last = restore.archived.as_ref().is_some_and(|archived| archived.is_last);
-    let exception = if is_last {
-        " Skip this if the lost servers have stopped gracefully, with their whole log archived."
+    let condition = if is_last {
+        "Unless SIGTERM has stopped all lost servers, and none has logged that the archive lacks entries"
     } else {
-        ""
+        "First"
     };
-    let unknown = restore.unknown_since().map(|time| {
+    let questions = restore.unknown_since().map(|time| {
         format!(
-            "Ask your providers for their requests since a little before {}. Run `workflows question TYPE KEY` for each \
-             saga among them. For a child, question its parent. If a saga does not exist, start it again first, or settle its payments by hand.{exception}",
+            "{condition}, ask your providers for their requests since a little before {}. Run `workflows question TYPE KEY` for \
+             each saga among them. For a child, question its parent. If a saga does not exist, start it again first, or \
+             settle its payments by hand.",
             exact(time)
         )
     });
-    let with_effects =
-        restore.archived.as_ref().filter(|archived| !archived.other_effects.is_empty());
-    let unshown = with_effects.map(|Archived { archive, line, cut_op, .. }| {
-        format!(
-            "`archive effects --from {} --line {line} --after {cut_op}` lists the lost requests. A timer or a message may \
-             request one of them again, with a new key. Look for those in `effects list`, and end them with `effects delete ID`.",
-            json::harmless(&quoted(archive))
-        )
-    });
-    unknown.into_iter().chain(unshown).collect()
+
+    let lost_calls = "Repeat the lost calls that the sagas rely on, such as deposits. The archive has their signals.";
+    let lost_calls = has_records(restore).then(|| lost_calls.into());
+
+    let flag = if questions.is_some() { " --yes" } else { "" };
+    let end = format!(
+        "`recovery continue{flag}` ends the holds. Make sure that the lost group is off, and that this is no rehearsal."
+    );
+    questions.into_iter().chain(lost_calls).chain([end]).collect()
 }
 
-fn continuation(restore: &LastRestore) -> String {
-    let flag = if preparations(restore).is_empty() { "" } else { " --yes" };
-    format!(
-        "`recovery continue{flag}` ends the holds. Make sure that the lost group is off, and that this is no rehearsal."
-    )
+fn has_records(restore: &LastRestore) -> bool {
+    restore
+        .archived
+        .as_ref()
+        .is_some_and(|archived| archived.continued_sagas + archived.later_sagas > 0)
 }
 
 /// Returns what an operator must do about the sagas that ask.
 fn answers(stats: &Stats, restore: &LastRestore) -> Vec<String> {
     let stuck: u64 = stats.workflows.values().map(|counts| counts.stuck).sum();
-    let has_records = restore
-        .archived
-        .as_ref()
-        .is_some_and(|archived| archived.continued_sagas + archived.later_sagas > 0);
 
-    let catch_up = "Repeat the lost calls that the sagas rely on, such as deposits, but not their signals. Then \
-        `workflows answer catch-up --status stuck --yes` lets each saga repeat what the archive has recorded, without its providers.";
-    let attention = "`workflows attention` lists the workflows that still need an answer.";
-    let steps = [(has_records && stuck > 0, catch_up), (stuck > 0, attention)];
-    steps.into_iter().filter(|(applies, _)| *applies).map(|(_, step)| step.into()).collect()
+    let catch_up = "`workflows answer catch-up --status stuck --yes` lets each saga repeat what the archive has recorded. \
+        Its steps are not sent again, but its calls are. Run the command again while it finds sagas that can catch up.";
+    let attention = "`workflows attention` lists the workflows that still need an answer, once the others have caught up.";
+
+    let steps = [(has_records(restore) && stuck > 0, catch_up), (stuck > 0, attention)];
+    let steps = steps.into_iter().filter(|(applies, _)| *applies).map(|(_, step)| step.into());
+    steps.chain(held_names(stats, restore)).collect()
+}
+
+/// Returns what an operator must do about the effects that are held by their names.
+fn held_names(stats: &Stats, restore: &LastRestore) -> Option<String> {
+    let names: Vec<_> = stats.held_effect_types.iter().map(|name| json::word(name)).collect();
+    let names = (!names.is_empty()).then(|| names.join(", "))?;
+
+    Some(match restore.archived.as_ref().filter(|archived| !archived.other_effects.is_empty()) {
+        Some(Archived { archive, line, cut_op, .. }) => format!(
+            "These effects stay held, because a timer or a repeated call may request a lost one again, with a new key: \
+             {names}. Compare `effects list` with `archive effects --from {} --line {line} --after {cut_op}`, remove the \
+             repeats with `effects delete ID`, and then run `effects resume`.",
+            json::harmless(&quoted(archive))
+        ),
+        None if stats.has_format_8 || !stats.effects_held_after_restore => {
+            format!("An operator has held these effects, until `effects resume`: {names}.")
+        }
+        None => format!(
+            "An operator has also held these effects, and `recovery continue` ends that hold too: {names}."
+        ),
+    })
 }
 
 fn numbered(steps: &[String]) -> String {

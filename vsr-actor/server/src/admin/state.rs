@@ -44,7 +44,7 @@ pub(crate) enum Phase {
 pub(crate) struct ProcessState {
     program: Program,
     /// What `/readyz` adds while the replica waits to be admitted.
-    admission: Mutex<Vec<String>>,
+    admission: Mutex<Option<String>>,
     /// Why the restore that this server has begun is not complete.
     unfinished_restore: Mutex<Option<String>>,
     pub(super) id: ReplicaId,
@@ -66,7 +66,7 @@ impl ProcessState {
         let admission = options.auto_replace.then(|| program.message(&options.admission()));
         Self {
             program: program.clone(),
-            admission: Mutex::new(Vec::from_iter(admission)),
+            admission: Mutex::new(admission),
             unfinished_restore: Mutex::default(),
             id: options.id,
             cluster: options.config.cluster,
@@ -85,8 +85,9 @@ impl ProcessState {
         *self.phase.lock() = phase;
     }
 
-    pub(crate) fn add_to_admission(&self, advice: &str) {
-        self.admission.lock().push(self.program.message(advice));
+    /// Replaces the usual advice for a replica that waits to be admitted.
+    pub(crate) fn explain_admission(&self, advice: &str) {
+        *self.admission.lock() = Some(self.program.message(advice));
     }
 
     pub(crate) fn show_unfinished_restore(&self, reason: Option<String>) {

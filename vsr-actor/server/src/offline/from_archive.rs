@@ -71,7 +71,11 @@ impl Prepared {
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, OfflineError> {
         let location = &self.opened.location.to_string();
-        let provenance = Provenance { location, has_later_line: self.has_later_line };
+        let provenance = Provenance {
+            location,
+            has_later_line: self.has_later_line,
+            has_given_up_waiting: false,
+        };
         let restore = Restore {
             archive: &self.opened.archive,
             catalog: &self.catalog,

@@ -257,7 +257,10 @@ impl Launcher<'_> {
         }
         match &entry {
             Entry::Joiner => return self.join_restored_group(others).await,
-            Entry::Orphan(ways_forward) => self.state.add_to_admission(ways_forward),
+            Entry::Orphan(ways_forward) => self.state.explain_admission(&format!(
+                "{ways_forward}. If the group still runs, {}",
+                options.admission()
+            )),
             Entry::Member | Entry::Unknown => {}
         }
 
@@ -311,7 +314,7 @@ impl Launcher<'_> {
              To restore instead, stop all servers, and empty all their data directories"
         );
         info!("{}", self.app.program.message(&advice));
-        self.state.add_to_admission(&advice);
+        self.state.explain_admission(&advice);
         self.launch(Start::Join(others)).await
     }
 

@@ -10,7 +10,7 @@ use crate::{
             catalog::Catalog,
             types::{Binary, Source},
         },
-        model::{ActorFormat, ActorId, workflow::WorkflowStatus},
+        model::{ActorFormat, ActorId, command::Command, workflow::WorkflowStatus},
         results::{
             self, Step,
             inquiry::{LossFinder, Losses},
@@ -22,14 +22,13 @@ use crate::{
             record::ActorRecord,
         },
         workflow_data::{
-            control::Control,
-            journal::{Entry, Kind, Label, entries},
-            lost_run::LossNotice,
-            maintenance::status_in,
+            control::Control, journal::Kind, lost_run::LossNotice, maintenance::status_in,
+            trail::Trail,
         },
     },
     encoding::results::{self as hooks, ExecutionBudget, Horizon, Lent},
 };
+use smol_str::SmolStr;
 use std::{sync::Arc, vec};
 use vsr_disk::ReadError;
 
@@ -84,7 +83,7 @@ impl Sequel {
                 engine.tell_of_lost_runs(&saga, notice, &mut summary)?;
                 self.summary = Some(summary);
             }
-            None => _ = engine.emit(&Step::Archived(Box::new(summary))),
+            None => engine.store_summary(summary),
         }
         engine.emit(&Step::Reply(&[]));
         Ok(true)
@@ -141,8 +140,10 @@ fn unreconciled_since(lost: &ResidentState, horizon: &Horizon) -> Option<u64> {
         return Some(lost.reconciled_until());
     }
 
+    // It may have been a copy, beside which the original went on.
     let is_held = lost.effects.is_restored || lost.holds_sagas();
-    lost.last_restore().filter(|_| is_held)?.unknown_since()
+    let restore = lost.last_restore().filter(|_| is_held)?;
+    restore.unknown_since().or(restore.archived.map(|archived| archived.end_time))
 }
 
 impl Engine<'_> {
@@ -152,7 +153,7 @@ impl Engine<'_> {
         notice: LossNotice,
         summary: &mut Archived,
     ) -> Result<(), ReadError> {
-        let steps = count_steps(&notice);
+        let steps = names_of_steps(&notice);
         let old = self.record_for_handler(saga)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
 
@@ -169,17 +170,26 @@ impl Engine<'_> {
         match (before, asks) {
             (Some(_), true) => summary.continued_sagas += 1,
             (None, true) => summary.later_sagas += 1,
-            (_, false) if steps == 0 => summary.harmless_sagas += 1,
-            (_, false) => {
-                *summary.other_effects.entry(saga.type_name.clone()).or_default() += steps
-            }
+            (_, false) if steps.is_empty() => summary.harmless_sagas += 1,
+            (_, false) => steps
+                .into_iter()
+                .for_each(|name| *summary.other_effects.entry(name).or_default() += 1),
         }
         Ok(())
     }
+
+    /// A timer, or the call of a saga that catches up, may request a lost effect again under a new key. So all effects
+    /// with those names wait until an operator has compared them.
+    fn store_summary(&mut self, summary: Archived) {
+        for name in summary.other_effects.keys() {
+            self.emit(&Step::Command(Command::HoldEffects(Some(name.clone())), &[]));
+        }
+        self.emit(&Step::Archived(Box::new(summary)));
+    }
 }
 
-fn count_steps(notice: &LossNotice) -> u64 {
-    let all = notice.runs.iter().flat_map(|run| entries(&run.journal).flatten());
-    all.filter(|(_, entry)| matches!(entry, Entry::Issued(Label { kind: Kind::Step, .. }))).count()
-        as u64
+fn names_of_steps(notice: &LossNotice) -> Vec<SmolStr> {
+    let operations = notice.runs.iter().flat_map(|run| Trail::of(&run.journal).operations);
+    let labels = operations.map(|operation| operation.label);
+    labels.filter(|label| label.kind == Kind::Step).map(|label| label.name).collect()
 }

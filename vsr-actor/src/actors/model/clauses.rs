@@ -40,6 +40,7 @@ pub enum Clause {
     KeepPossibleLosses,
     AskUnderLostKey,
     KeepToRecord,
+    MarkStepsLeftBehind,
 }
 
 impl Clause {

@@ -92,6 +92,8 @@ pub(in crate::actors) enum Command {
         id: Position,
         version: u32,
     },
+    /// Like `ResumeEffects`, but ends only the hold after a restore. Since format 8.
+    ResumeAfterRestore,
 }
 
 /// The name of an effect whose value is the result of another, and which ends when its writer's version is active.

@@ -38,7 +38,7 @@ pub struct Archived {
     pub later_sagas: u64,
     /// Those that have begun after the cut, and have reached none. A start under one of their keys asks.
     pub harmless_sagas: u64,
-    /// The number of effects and steps after the cut that no question shows, by the type of their actor.
+    /// The number of effects and steps after the cut that no question shows, by their name. The restore has held each name.
     pub other_effects: BTreeMap<SmolStr, u64>,
 }
 

@@ -298,6 +298,7 @@ impl ResidentState {
 
             Command::HoldEffects(name) => self.effects.hold(name.as_ref()),
             Command::ResumeEffects => self.effects.resume(None),
+            Command::ResumeAfterRestore => self.effects.set_restored(false),
             Command::ResumeEffectType(name) => self.effects.resume(Some(name)),
             Command::RetryEffects(id) => {
                 let ends_backoff = id.is_some() && writer.is_some();

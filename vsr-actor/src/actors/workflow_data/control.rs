@@ -99,7 +99,7 @@ pub(in crate::actors) enum Control {
     Lost(Box<LossNotice>),
     /// Follows the start of a child whose parent catches up with its lost run.
     CatchUp {
-        is_doubted: bool,
+        doubt: Option<String>,
     },
 }
 

@@ -2,22 +2,49 @@
 //!
 //! These types are stored in bincode, since format 8 of the actors.
 
-use super::journal::{Details, Entry, Kind, Label, Outcome, entries};
+use super::{
+    journal::{Entry, Kind, Outcome, entries},
+    trail::{Operation, Trail},
+};
 use crate::actors::model::{ActorId, Encoded};
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 use std::collections::BTreeMap;
 
 /// One run of a saga in the lost group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(in crate::actors) struct LostRun {
     pub(in crate::actors) seed: Option<u64>,
+    pub(in crate::actors) version: u32,
+    pub(in crate::actors) input_fingerprint: u64,
     /// In milliseconds since the Unix epoch.
     pub(in crate::actors) started_at: u64,
     /// Its journal from the start. Only the entries of its last turn may lack large values.
     pub(in crate::actors) journal: Encoded,
     /// The length of the part of that journal which the restored group has too.
     pub(in crate::actors) shared_bytes: u64,
+    /// One for each signal in the rest of that journal.
+    pub(in crate::actors) signals: Vec<LostSignal>,
+    /// When each of its open sleeps and waits was due.
+    pub(in crate::actors) timers: BTreeMap<u32, u64>,
     pub(in crate::actors) fate: Fate,
+}
+
+/// A signal that a saga has had after the cut.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) struct LostSignal {
+    pub(in crate::actors) value: Encoded,
+    pub(in crate::actors) sender: Sender,
+    /// Whether the restored saga has it, from the record or from its sender.
+    pub(in crate::actors) is_delivered: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) enum Sender {
+    /// With its scoped idempotency key, if it has given one.
+    Caller(Option<SmolStr>),
+    /// The restore has taken that actor back, so it may send the signal again.
+    Actor,
 }
 
 /// How far a lost run has got.
@@ -36,8 +63,17 @@ pub(in crate::actors) struct LostRuns {
     /// The oldest first. There is at least one.
     pub(in crate::actors) runs: Vec<LostRun>,
     pub(in crate::actors) stage: Stage,
-    /// Whether the saga must ask again where an unfinished run's record ends.
-    pub(in crate::actors) is_doubted: bool,
+    /// Why the saga must ask again where an unfinished run's record ends.
+    pub(in crate::actors) doubt: Option<String>,
+    /// The open calls that it has begun while catching up.
+    pub(in crate::actors) calls: BTreeMap<u32, RepeatedCall>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) struct RepeatedCall {
+    pub(in crate::actors) to: ActorId,
+    pub(in crate::actors) message: Encoded,
+    pub(in crate::actors) is_in_flight: bool,
 }
 
 /// How the workflow under that key relates to the lost runs.
@@ -49,8 +85,12 @@ pub(in crate::actors) enum Stage {
     AwaitsStart,
     Asks,
     CatchesUp,
-    /// It has left the record, or an operator has resumed it. A step with a recorded key still gets the recorded answer.
-    HasLeft,
+    /// Like `CatchesUp`, but its code wants an operation that lies behind all of the record.
+    PassesEnd,
+    /// It no longer follows the record. A recorded step or signal still counts only once.
+    Past,
+    /// It has the key of the lost runs, but another input.
+    Unrelated,
 }
 
 /// What has started a lost run.
@@ -76,8 +116,10 @@ pub(in crate::actors) struct LossNotice {
     pub(in crate::actors) runs: Vec<LostRun>,
     /// That of the last run.
     pub(in crate::actors) origin: Origin,
-    /// Whether the last run was itself still asking because of an earlier restore.
-    pub(in crate::actors) is_doubted: bool,
+    /// See [`LostRuns::doubt`].
+    pub(in crate::actors) doubt: Option<String>,
+    /// Whether the last run has all the work of the runs that an earlier restore had lost under its key.
+    pub(in crate::actors) has_caught_up: bool,
 }
 
 impl LostRun {
@@ -93,22 +135,27 @@ impl LostRun {
         self.journal.split_at(self.journal.len().min(self.shared_bytes as usize))
     }
 
-    /// Whether a receiver may have heard from it, or from a child of it.
+    /// Whether it has dealt with the outside world: by a step, a child, or input that may report a payment.
     pub(in crate::actors) fn has_acted(&self) -> bool {
-        entries(&self.journal).flatten().any(|(_, entry)| {
-            matches!(entry, Entry::Issued(Label { kind: Kind::Step | Kind::Child, .. }))
+        entries(&self.journal).flatten().any(|(_, entry)| match entry {
+            Entry::Issued(label) => matches!(label.kind, Kind::Step | Kind::Child),
+            Entry::Signal(_) | Entry::LateSignal(..) => true,
+            Entry::Update(..) | Entry::UpdateDifference(..) => true,
+            _ => false,
         })
     }
 
     /// Returns what is known about the step with this name and number, which make its key.
     pub(in crate::actors) fn step(&self, name: &str, number: u64) -> Option<RecordedStep> {
         let Trail { operations, mut outcomes, .. } = Trail::of(&self.journal);
-        let has_key = |Identity { label, number: own, .. }: &&Identity| {
-            label.kind == Kind::Step && label.name == name && *own == number
+        let has_key = |operation: &&Operation| {
+            operation.label.kind == Kind::Step
+                && operation.label.name == name
+                && operation.number == number
         };
 
         // A repeat after an unknown outcome has the same key.
-        let last = operations.values().rfind(has_key)?;
+        let last = operations.iter().rfind(has_key)?;
         Some(match outcomes.remove(&last.label.id) {
             Some(Ok(value)) if !value.is_empty() => RecordedStep::Answered(value),
             _ => RecordedStep::Unanswered,
@@ -126,6 +173,14 @@ impl LostRuns {
         if let [only] = &self.runs[..] { Some(only) } else { None }
     }
 
+    /// Returns the signals that the saga itself has lost.
+    pub(in crate::actors) fn signals(&mut self) -> &mut [LostSignal] {
+        match &mut self.runs[..] {
+            [only] if self.stage != Stage::Unrelated => &mut only.signals,
+            _ => &mut [],
+        }
+    }
+
     pub(in crate::actors) fn can_catch_up(&self) -> bool {
         self.stage == Stage::Asks && self.only_run().is_some()
     }
@@ -140,54 +195,5 @@ impl LostRuns {
             Some(Fate::Ended(_, Err(_))) => "has failed",
         };
         what.into()
-    }
-}
-
-/// What makes two runs' operations the same. For a step, it determines the key.
-#[derive(PartialEq)]
-pub(in crate::actors) struct Identity {
-    pub(in crate::actors) label: Label,
-    number: u64,
-    hash: Option<u64>,
-}
-
-impl Identity {
-    pub(in crate::actors) fn new(label: &Label, details: Option<&Details>) -> Self {
-        // An ended journal keeps no details for most other kinds.
-        let details = details.filter(|_| label.kind.has_effect());
-        let (number, hash) = details.map_or((0, None), |details| (details.number, details.hash));
-        Self { label: label.clone(), number, hash }
-    }
-}
-
-/// The operations and the input in a journal, for comparing it with another.
-#[derive(Default)]
-pub(in crate::actors) struct Trail {
-    pub(in crate::actors) operations: BTreeMap<u32, Identity>,
-    pub(in crate::actors) outcomes: BTreeMap<u32, Outcome>,
-    pub(in crate::actors) signals: usize,
-    pub(in crate::actors) updates: usize,
-    pub(in crate::actors) cancellations: usize,
-}
-
-impl Trail {
-    pub(in crate::actors) fn of(journal: &[u8]) -> Self {
-        let mut trail = Self::default();
-        let mut next_details = None;
-        for (_, entry) in entries(journal).flatten() {
-            match entry {
-                Entry::Details(details) => next_details = Some(details),
-                Entry::Issued(label) => {
-                    let identity = Identity::new(&label, next_details.take().as_ref());
-                    trail.operations.insert(label.id, identity);
-                }
-                Entry::Done(id, outcome, _) => _ = trail.outcomes.insert(id, outcome),
-                Entry::Signal(_) | Entry::LateSignal(..) => trail.signals += 1,
-                Entry::Update(..) | Entry::UpdateDifference(..) => trail.updates += 1,
-                Entry::Cancel => trail.cancellations += 1,
-                _ => {}
-            }
-        }
-        trail
     }
 }

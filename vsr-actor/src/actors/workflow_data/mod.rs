@@ -27,4 +27,5 @@ pub(super) mod stored;
 pub(super) mod terms;
 pub(super) mod timeline;
 pub(super) mod timeline_entry;
+pub(super) mod trail;
 mod waits;

@@ -96,12 +96,14 @@ pub enum Choice {
     Resume,
     /// A restored saga repeats what the archive has [recorded](Question::recorded) of it, and then goes on without asking.
     ///
-    /// It gets the recorded signals, timeouts and outcomes of steps, so its receivers do nothing again. Its calls and
-    /// children run again, because the restore has taken those back too. It asks again before any operation or end
-    /// that differs from the record.
+    /// It gets the recorded signals, timeouts and outcomes of steps, so its receivers do nothing again. Its children, and
+    /// the calls that have changed an actor, run again, because the restore has taken those back too. It asks again
+    /// before any operation or end that differs from the record.
     ///
-    /// If the lost run was unfinished, the saga also asks at the end of the record in case of doubt: if a call has had
-    /// another reply, an update is lost, a signal has been repeated, or an operator has used `workflows question`.
+    /// It also asks if an actor now refuses a call, or has yet to repeat a signal. It can then catch up again.
+    ///
+    /// If the lost run was unfinished, the saga asks at the end of the record in case of doubt, as after a lost update,
+    /// another reply, or `workflows question`.
     CatchUp,
 }
 

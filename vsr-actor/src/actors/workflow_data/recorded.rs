@@ -9,7 +9,7 @@ use super::{
 
 impl LostRun {
     /// Returns the operations that have begun or ended after the cut, the input since then, and the end.
-    pub(super) fn lines(&self) -> Vec<TimelineEntry> {
+    pub(in crate::actors) fn lines(&self) -> Vec<TimelineEntry> {
         let mut reader = Reader::with_seed(self.seed);
         let read = |reader: &mut Reader, part| {
             for (time, entry) in entries(part).flatten() {

@@ -106,4 +106,21 @@ impl ActorSystem {
         }
         Ok(self.execute(Command::ReleaseSagas).await? > 0)
     }
+
+    /// For `vsr-server`: ends the holds of sagas and effects after a restore or a force. In format 8, it keeps any other hold.
+    #[doc(hidden)]
+    pub async fn end_restore_holds(&self) -> Result<(), ActorError> {
+        self.release_sagas().await?;
+
+        let stats = self.stats().await?;
+        if stats.effects_held_after_restore {
+            let command = if stats.has_format_8 {
+                Command::ResumeAfterRestore
+            } else {
+                Command::ResumeEffects
+            };
+            self.execute(command).await?;
+        }
+        Ok(())
+    }
 }

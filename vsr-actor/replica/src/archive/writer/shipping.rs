@@ -288,7 +288,7 @@ impl Shipper {
                 end: Point::after(last),
                 after,
                 since: self.picture.since(after),
-                holds_effects: self.config.holds_effects && self.watch.tail.extent().is_primary,
+                holds_effects: self.config.holds_effects,
                 key: self.archive.keys.current().id,
                 bytes: 0,
             };

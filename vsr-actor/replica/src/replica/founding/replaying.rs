@@ -52,7 +52,13 @@ impl Replay {
         let Some(mut log) = self.continuation.take() else { return Ok(()) };
         let lost = self.apply_up_to_cut(&mut *log, remains, machine)?;
 
-        let Some(mut sequel) = machine.get().sequel() else { return Ok(()) };
+        let Some(mut sequel) = machine.get().sequel() else {
+            if lost.is_some() && machine.of_type.can_log_results {
+                tracing::warn!(target: "vsr::archive", "the restored actors are from before their first change or before \
+                    format 7, so they cannot record what has followed: see `archive effects`");
+            }
+            return Ok(());
+        };
         let cut = remains.op();
         if let Some((mut lost_group, first)) = lost {
             let mut next = Some(first);

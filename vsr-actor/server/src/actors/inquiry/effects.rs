@@ -52,7 +52,7 @@ pub(super) async fn print(
 
 /// An archive cannot know what its group did after it had stopped writing, so this promises nothing.
 fn beyond_the_end(catalog: &Catalog) -> &'static str {
-    if catalog.chunks.last().is_some_and(|chunk| chunk.holds_effects) {
+    if catalog.has_held_effects() {
         "Until then, effects waited for it. If any replica has run without --archive-before-effects or with another \
          path since then, ask the receivers about later ones."
     } else {

@@ -108,9 +108,9 @@ async fn open_line(
 
     let has_later_line = index + 1 < catalogs.len();
     let catalog = catalogs.swap_remove(index);
-    let cut = catalog
-        .resolve(restore.until)
-        .map_err(|error| refused(format!("{error} in --restore-until")))?;
+    let cut = catalog.resolve(restore.until).map_err(|error| {
+        refused(format!("cannot restore --restore-from up to --restore-until: {error}"))
+    })?;
     if is_before_own_log(&catalog, cut) {
         return Err(refused(format!(
             "--restore-until is {cut}, but line {} was begun by a restore, and has no change of its own until then. So \
@@ -134,7 +134,7 @@ fn is_before_own_log(catalog: &Catalog, cut: Cut) -> bool {
     matches!(cut, Cut::Time(_)) && first.op >= FIRST_RESTORED_OP && !has_own_change
 }
 
-/// Lists the lines that can be restored. The one that was written last comes last.
+/// Lists the lines that have data, even if it cannot be restored. The one that was written last comes last.
 async fn catalogs(archive: &Archive, waiting: &Waiting) -> Result<Vec<Catalog>, ServeError> {
     let list = async || {
         let mut catalogs = Vec::new();
@@ -154,7 +154,7 @@ async fn catalogs(archive: &Archive, waiting: &Waiting) -> Result<Vec<Catalog>, 
         }
         waiting.pause().await;
     };
-    catalogs.retain(|catalog| !catalog.bases.is_empty());
+    catalogs.retain(|catalog| catalog.end().is_some());
     catalogs.sort_by_key(|catalog| catalog.end().map(|end| end.time));
     Ok(catalogs)
 }
@@ -165,7 +165,7 @@ fn choice_of_lines(location: &Location, catalogs: &[Catalog]) -> ServeError {
     let newest = catalogs.last().map(|catalog| location.of_line(catalog.line)).unwrap_or_default();
     refused(format!(
         "--restore-from must name one of the lines in {location}, because each restore or force begins a new one. The \
-         line that was written last is {newest}. Check --restore-until too, if that is left from an earlier restore.\n{}",
+         line that was written last is {newest}: make sure that it is not that of a copy. Check --restore-until too, if that is left from an earlier restore.\n{}",
         lines.trim_end()
     ))
 }
@@ -179,8 +179,10 @@ impl Source {
         }
 
         Err(refused(format!(
-            "restoring {self} would drop what a group has written to --archive {location} in line {newest}. To restore \
-             that, set --restore-from to {}, and remove any old --restore-until. To drop it, give --archive a new path",
+            "restoring {self} would drop what a group has written to --archive {location} in line {newest}. If that group \
+             was production, set --restore-from to {}, and remove any old --restore-until. If it was a copy, run \
+             `archive forget {newest}`. To give its data up, give --archive a new path: only your providers then know what \
+             it has sent them",
             location.of_line(*newest)
         )))
     }
@@ -204,7 +206,14 @@ impl Source {
                     replica: options.id,
                     cluster: &|_| cluster,
                     memory_bytes: options.config.actor_memory_bytes,
-                    provenance: Some(Provenance { location, has_later_line: line.has_later_line }),
+                    provenance: Some(Provenance {
+                        location,
+                        has_later_line: line.has_later_line,
+                        has_given_up_waiting: options
+                            .archive
+                            .as_ref()
+                            .is_some_and(|own| !own.holds_effects),
+                    }),
                 };
                 app.machine.restore_archive(restore).await
             }

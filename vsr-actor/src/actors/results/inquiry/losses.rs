@@ -8,15 +8,19 @@ use crate::{
         model::{ActorId, Encoded, command::EARLY_RESULT, value::append, workflow::TURN},
         state::{ResidentState, State, record::ActorRecord},
         workflow_data::{
-            journal::{Entry, entries},
-            lost_run::{Fate, LossNotice, LostRun, Origin, Trail},
+            journal::{Entry, Kind, entries},
+            lost_run::{Fate, LossNotice, LostRun, LostSignal, Origin, Sender},
             question::Choice,
-            stored::Stored,
+            stored::{PendingOperation, Stored},
+            trail::Trail,
         },
     },
 };
 use smol_str::SmolStr;
 use std::{collections::BTreeMap, mem};
+
+const WAS_ASKING: &str = "it was still asking because of an earlier restore";
+const WAS_DELETED: &str = "an operator has deleted it there, and may have settled it by hand";
 
 /// Follows the results behind a cut.
 pub(in crate::actors) struct LossFinder {
@@ -27,7 +31,7 @@ pub(in crate::actors) struct LossFinder {
 /// What the lost group has done.
 pub(in crate::actors) struct Losses {
     pub(in crate::actors) sagas: Vec<(ActorId, LossNotice)>,
-    /// The number of the effects and steps that no saga in `sagas` has, by the type of their actor.
+    /// The number of the effects and steps that no saga in `sagas` has, by their name.
     pub(in crate::actors) effects: BTreeMap<SmolStr, u64>,
     /// The head of the lost group's state, after its last result.
     pub(in crate::actors) head: ResidentState,
@@ -38,6 +42,8 @@ struct Findings {
     find: Find,
     workflows: BTreeMap<ActorId, Workflow>,
     effects: BTreeMap<SmolStr, u64>,
+    /// Whether the last write of the current result has added a signal.
+    has_new_signal: bool,
 }
 
 /// The history of one workflow key.
@@ -51,8 +57,12 @@ struct Workflow {
     earlier: Vec<LostRun>,
     origin: Origin,
     is_saga: bool,
-    is_doubted: bool,
-    steps: u64,
+    /// Whether that run only stands in for one that an earlier restore has lost.
+    is_stand_in: bool,
+    doubt: Option<&'static str>,
+    has_caught_up: bool,
+    /// The number of its steps, by their name.
+    steps: BTreeMap<SmolStr, u64>,
 }
 
 /// Tells whether the current handler of a result is that of a caller's own message.
@@ -85,6 +95,7 @@ impl LossFinder {
                 find,
                 workflows: BTreeMap::new(),
                 effects: BTreeMap::new(),
+                has_new_signal: false,
             },
         }
     }
@@ -95,26 +106,35 @@ impl LossFinder {
         operation: &[u8],
     ) -> Result<(), String> {
         let mut call = Call::Expected;
+        self.findings.has_new_signal = false;
         self.follower.follow(commit, operation, &mut |_, actor, step| {
             call = call.after(step);
             self.findings.note(actor, step, call)
         })
     }
 
-    pub(in crate::actors) fn finish(self) -> Losses {
+    pub(in crate::actors) fn finish(mut self) -> Losses {
+        let head = self.follower.head;
+        self.findings.count_effects_that_have_ended(&head);
+
         let Findings { workflows, mut effects, .. } = self.findings;
         let mut sagas = Vec::new();
-
         for (id, mut workflow) in workflows {
             workflow.close_run();
-            let Workflow { earlier: runs, origin, is_doubted, steps, .. } = workflow;
-            if !runs.is_empty() {
-                sagas.push((id, LossNotice { runs, origin, is_doubted }));
-            } else if steps > 0 {
-                *effects.entry(id.type_name).or_default() += steps;
+            let Workflow { earlier: runs, origin, doubt, has_caught_up, steps, .. } = workflow;
+
+            if runs.is_empty() {
+                steps
+                    .into_iter()
+                    .for_each(|(name, count)| *effects.entry(name).or_default() += count);
+            } else {
+                sagas.push((
+                    id,
+                    LossNotice { runs, origin, doubt: doubt.map(Into::into), has_caught_up },
+                ));
             }
         }
-        Losses { sagas, effects, head: self.follower.head }
+        Losses { sagas, effects, head }
     }
 }
 
@@ -124,19 +144,41 @@ impl Findings {
             Step::Write { change, .. } => {
                 let Some(workflow) = self.workflow(actor)? else { return Ok(()) };
                 write(&mut workflow.record, change)?;
-                workflow
+                self.has_new_signal = workflow
                     .note_change(call)
                     .map_err(|reason| format!("{actor} cannot be read: {reason}"))?;
             }
-            Step::Effect(name, _) if ![TURN, EARLY_RESULT].contains(name) => {
-                match self.workflow(actor)? {
-                    Some(workflow) => workflow.steps += 1,
-                    None => *self.effects.entry(actor.type_name.clone()).or_default() += 1,
+            Step::Key(key, _) if call == Call::Running => {
+                let run =
+                    self.workflows.get_mut(actor).and_then(|workflow| workflow.current.as_mut());
+                if let Some(signal) =
+                    run.and_then(|run| run.signals.last_mut()).filter(|_| self.has_new_signal)
+                {
+                    signal.sender = Sender::Caller(Some((*key).into()));
                 }
+            }
+            Step::Effect(name, _) if ![TURN, EARLY_RESULT].contains(name) => {
+                self.count_effect(actor, name)
             }
             _ => {}
         }
         Ok(())
+    }
+
+    fn count_effect(&mut self, actor: &ActorId, name: &str) {
+        let counts =
+            self.workflows.get_mut(actor).map_or(&mut self.effects, |workflow| &mut workflow.steps);
+        *counts.entry(name.into()).or_default() += 1;
+    }
+
+    /// The restored group would send those again, however long ago their receivers have seen the keys.
+    fn count_effects_that_have_ended(&mut self, lost: &ResidentState) {
+        let at_cut = self.at_cut.head.effects.clone();
+        for effect in at_cut.iter().filter(|effect| !effect.stays_inside()) {
+            if lost.effects.pending.get(&effect.id).is_none() {
+                self.count_effect(&effect.actor, effect.name());
+            }
+        }
     }
 
     /// Returns `None` unless the restored group can store this actor as a workflow.
@@ -159,9 +201,13 @@ impl Findings {
 impl Workflow {
     fn at_cut(record: Option<Encoded>) -> Result<Self, String> {
         let stored = stored_in(record.as_ref())?;
-        let shared_bytes = stored.journal.len() as u64;
-        let current =
-            stored.progress.is_unfinished().then(|| LostRun { shared_bytes, ..run_of(&stored) });
+        let journal = Encoded(stored.journal[..].into());
+        let shared_bytes = journal.len() as u64;
+        let current = stored.progress.is_unfinished().then(|| LostRun {
+            journal,
+            shared_bytes,
+            ..run_of(&stored)
+        });
 
         Ok(Self {
             record,
@@ -170,36 +216,48 @@ impl Workflow {
             earlier: Vec::new(),
             origin: Origin::Actor,
             is_saga: stored.safeguards.declared.is_saga,
-            is_doubted: false,
-            steps: 0,
+            is_stand_in: stored.awaits_start(),
+            doubt: None,
+            has_caught_up: false,
+            steps: BTreeMap::new(),
         })
     }
 
-    fn note_change(&mut self, call: Call) -> Result<(), String> {
+    /// Returns whether the workflow has got a signal.
+    fn note_change(&mut self, call: Call) -> Result<bool, String> {
         let stored = stored_in(self.record.as_ref())?;
         if mem::replace(&mut self.run, stored.progress.run) != stored.progress.run {
             self.replace_run(&stored, call);
         }
 
-        let Some(current) = &mut self.current else { return Ok(()) };
+        let Some(current) = &mut self.current else { return Ok(false) };
         let declared = &stored.safeguards.declared;
-        self.is_saga = declared.is_saga;
-        self.is_doubted = declared.may_have_run;
+        self.is_saga = declared.is_saga || stored.safeguards.lost.is_some();
+        self.is_stand_in = stored.awaits_start();
+        self.doubt = declared.may_have_run.then_some(WAS_ASKING);
+        self.has_caught_up = !declared.may_have_run;
 
-        match stored.progress.end {
-            None => current.journal = Encoded(stored.journal.into()),
-            Some((time, outcome)) => {
-                current.journal = with_last_turn(&current.journal, &stored.journal);
-                current.fate = Fate::Ended(time, outcome);
-                self.close_run();
-            }
-        }
-        Ok(())
+        let Some((time, outcome)) = stored.progress.end.clone() else {
+            return Ok(extend(current, stored, call));
+        };
+        current.journal = with_last_turn(&current.journal, &stored.journal);
+        current.fate = Fate::Ended(time, outcome);
+
+        // Unless an operator has settled it, its code has come to the recorded end.
+        let operations = Trail::of(&current.journal).operations;
+        self.has_caught_up |= operations.last().is_some_and(|last| last.label.kind == Kind::End);
+        self.close_run();
+        Ok(false)
     }
 
     fn replace_run(&mut self, next: &Stored, call: Call) {
+        if mem::take(&mut self.is_stand_in) {
+            self.current = None;
+        }
         if let Some(current) = &mut self.current {
             current.fate = Fate::Deleted;
+            // The deletion of a whole type is no decision about this saga.
+            self.doubt = self.doubt.or((call == Call::Running).then_some(WAS_DELETED));
         }
         self.close_run();
 
@@ -228,19 +286,46 @@ fn stored_in(record: Option<&Encoded>) -> Result<Stored, String> {
     Stored::in_record(record).map_err(|failure| failure.to_string())
 }
 
-fn run_of(stored: &Stored) -> LostRun {
+/// Returns a run whose journal is still empty.
+fn run_of(Stored { progress, safeguards, .. }: &Stored) -> LostRun {
     LostRun {
-        seed: stored.safeguards.seed,
-        started_at: stored.progress.started_at,
-        journal: Encoded(stored.journal[..].into()),
+        seed: safeguards.seed,
+        version: progress.version,
+        input_fingerprint: progress.input_fingerprint,
+        started_at: progress.started_at,
+        journal: Encoded([].into()),
         shared_bytes: 0,
+        signals: Vec::new(),
+        timers: BTreeMap::new(),
         fate: Fate::Unfinished,
     }
+}
+
+/// Brings an unfinished run up to date, and returns whether it has got a signal.
+fn extend(run: &mut LostRun, stored: Stored, call: Call) -> bool {
+    let sender = if call == Call::Running { Sender::Caller(None) } else { Sender::Actor };
+    let earlier_signals = run.signals.len();
+    let added = stored.journal.get(run.journal.len()..).unwrap_or_default();
+    for (_, entry) in entries(added).flatten() {
+        if let Entry::Signal(value) | Entry::LateSignal(_, value) = entry {
+            run.signals.push(LostSignal { value, sender: sender.clone(), is_delivered: false });
+        }
+    }
+
+    let timers = stored.progress.open.iter().filter_map(|(id, open)| match open {
+        PendingOperation::Timer(due) => Some((*id, *due)),
+        _ => None,
+    });
+    run.timers = timers.collect();
+    run.journal = Encoded(stored.journal.into());
+    run.signals.len() > earlier_signals
 }
 
 /// Completes the last journal before an end. The message that ends a workflow leaves only an outline of what it adds.
 fn with_last_turn(journal: &[u8], outline: &[u8]) -> Encoded {
     let known = Trail::of(journal);
+    let is_known =
+        |id| known.operations.binary_search_by_key(&id, |operation| operation.label.id).is_ok();
     let mut whole = journal.to_vec();
     let mut of_next_operation = Vec::new();
 
@@ -248,9 +333,7 @@ fn with_last_turn(journal: &[u8], outline: &[u8]) -> Encoded {
         let (_, entry) = &timed;
         match entry {
             Entry::Details(_) | Entry::Terms(_) => append(&timed, &mut of_next_operation),
-            Entry::Issued(label) if known.operations.contains_key(&label.id) => {
-                of_next_operation.clear()
-            }
+            Entry::Issued(label) if is_known(label.id) => of_next_operation.clear(),
             Entry::Issued(_) => {
                 whole.append(&mut of_next_operation);
                 append(&timed, &mut whole);

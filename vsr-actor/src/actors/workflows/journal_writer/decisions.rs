@@ -230,6 +230,9 @@ impl JournalWriter<'_, '_> {
                 self.ask(Some(id), *doubt);
             }
             Command::End(outcome) => {
+                if self.safeguards.lost.is_some() {
+                    self.mark_steps_left_behind();
+                }
                 if outcome.is_err() && !self.is_saga() {
                     self.mark_half_done(decision.has_loose_step);
                 }
@@ -270,7 +273,11 @@ impl JournalWriter<'_, '_> {
             }
             _ => message,
         };
-        self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
+        if label.kind == Kind::Call && awaits_reply && self.is_catching_up() {
+            self.hold_call(label.id, to.clone(), message);
+        } else {
+            self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
+        }
         if label.kind == Kind::Child && self.safeguards.declared.may_have_run {
             self.pass_on_restore(&to);
         }

@@ -95,7 +95,7 @@ impl JournalWriter<'_, '_> {
 
     /// Whether a receiver may still be working for this workflow.
     pub(super) fn has_work_in_flight(&self) -> bool {
-        self.progress.open.iter().any(|(_, open)| {
+        self.progress.open.iter().filter(|(id, _)| !self.is_call_held(*id)).any(|(_, open)| {
             matches!(
                 open,
                 PendingOperation::Call

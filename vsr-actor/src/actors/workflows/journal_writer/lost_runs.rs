@@ -1,15 +1,28 @@
 //! Keeps what an archive has recorded about a saga after a restore's cut, and makes the saga ask because of it.
 
 use super::{JournalWriter, Starter};
-use crate::actors::{
-    model::{Encoded, clauses::Clause},
-    workflow_data::{
-        lost_run::{LossNotice, LostRun, LostRuns, Origin, RecordedStep, Stage},
-        stored::PendingOperation,
+use crate::{
+    actors::{
+        model::{Encoded, clauses::Clause},
+        workflow_data::{
+            journal::{Kind, step_key},
+            lost_run::{
+                LossNotice, LostRun, LostRuns, LostSignal, Origin, RecordedStep, Sender, Stage,
+            },
+            stored::PendingOperation,
+            terms::Role,
+            timeline_entry::{TimelineEntry, TimelineStatus},
+            trail::Trail,
+        },
     },
+    util::mix,
 };
+use std::{collections::BTreeSet, mem};
 
-const RAN_AGAIN: &str = "another run under its key has reached a receiver, and a restore has lost that run: \
+/// The most steps that a possible loss names.
+const NAMED_STEPS_MAX: usize = 10;
+
+const RAN_AGAIN: &str = "another run under its key may have reached a receiver, and a restore has lost that run: \
     `archive effects` lists its steps";
 
 impl JournalWriter<'_, '_> {
@@ -23,14 +36,26 @@ impl JournalWriter<'_, '_> {
         }
     }
 
-    pub(super) fn take_loss_notice(&mut self, LossNotice { runs, origin, is_doubted }: LossNotice) {
+    /// Makes the saga ask where the record of an unfinished run ends.
+    pub(super) fn doubt_record(&mut self, reason: &str) {
+        if let Some(lost) = &mut self.safeguards.lost {
+            lost.doubt.get_or_insert_with(|| reason.into());
+        }
+    }
+
+    pub(super) fn take_loss_notice(&mut self, notice: LossNotice) {
+        let LossNotice { runs, origin, doubt, has_caught_up } = notice;
         let has_acted = runs.iter().any(LostRun::has_acted);
         let input = runs.last().and_then(LostRun::input);
 
         // The runs that an earlier restore has lost may not be settled yet.
-        let earlier = self.safeguards.lost.take().map(|lost| lost.runs).unwrap_or_default();
-        let runs = earlier.into_iter().chain(runs).collect();
-        self.safeguards.lost = Some(Box::new(LostRuns { runs, stage: Stage::Dormant, is_doubted }));
+        self.make_room_for_lost_start();
+        let earlier = self.safeguards.lost.take();
+        let calls = earlier.as_ref().map(|lost| lost.calls.clone()).unwrap_or_default();
+        let unsettled = earlier.filter(|lost| lost.stage == Stage::Unrelated || !has_caught_up);
+        let runs = unsettled.into_iter().flat_map(|lost| lost.runs).chain(runs).collect();
+        self.safeguards.lost =
+            Some(Box::new(LostRuns { runs, stage: Stage::Dormant, doubt, calls }));
 
         if self.progress.is_unfinished() {
             self.ask_about_lost_runs(Stage::Asks, "has gone on after the restored moment");
@@ -70,15 +95,69 @@ impl JournalWriter<'_, '_> {
         }
     }
 
-    /// Returns the seed with which a new saga gets the step keys of the lost one.
-    pub(super) fn lost_seed(&self) -> Option<u64> {
-        self.safeguards.lost.as_ref()?.runs.last()?.seed
+    /// Returns the lost run that a start with this input repeats.
+    pub(super) fn lost_run_with(&self, input: &Encoded) -> Option<&LostRun> {
+        let last = self.safeguards.lost.as_ref()?.runs.last()?;
+        let (_, is_same) = (self.rules.compare)(input, Some(last.input_fingerprint)).ok()?;
+        is_same.then_some(last)
     }
 
-    pub(super) fn ask_if_key_is_lost(&mut self) {
-        if self.stage() == Some(Stage::Dormant) && Clause::AskUnderLostKey.holds() {
-            self.ask_about_lost_runs(Stage::Asks, "has the key of a saga that a restore has lost");
+    /// Returns the version under which a saga starts: that of its lost run, if this binary has the code for it.
+    pub(super) fn version_for(&self, input: &Encoded) -> u32 {
+        let lost = self.lost_run_with(input).map(|run| run.version);
+        lost.filter(|version| Some(*version) <= self.call.writer)
+            .unwrap_or(self.call.commit.version)
+    }
+
+    /// A repeated start gets the step keys of the lost one. A receiver must not take any other for that.
+    pub(super) fn seed_for(&self, input: &Encoded, usual: u64) -> u64 {
+        match self.lost_run_with(input) {
+            Some(run) => run.seed.unwrap_or(usual),
+            None if self.safeguards.lost.is_some() => mix(usual ^ self.progress.input_fingerprint),
+            None => usual,
         }
+    }
+
+    pub(super) fn ask_if_key_is_lost(&mut self, input: &Encoded) {
+        if self.stage() != Some(Stage::Dormant) || !Clause::AskUnderLostKey.holds() {
+            return;
+        }
+        if self.lost_run_with(input).is_some() {
+            return self
+                .ask_about_lost_runs(Stage::Asks, "has the key of a saga that a restore has lost");
+        }
+
+        let history = "has the key of a saga that a restore has lost, but another input, and so other step keys";
+        self.ask_about_lost_runs(Stage::Unrelated, history);
+    }
+
+    /// Compares a new signal with the recorded ones, and returns whether the saga has had it already.
+    pub(super) fn has_had_signal(&mut self, value: &Encoded) -> bool {
+        let key = self.call.outputs.key.as_ref().map(|(key, _)| key.clone());
+        let sender =
+            if self.call.sender.is_some() { Sender::Actor } else { Sender::Caller(key.clone()) };
+        let Some(lost) = &mut self.safeguards.lost else { return false };
+        let signals = lost.signals();
+
+        let first_missing = signals.iter().position(|signal| !signal.is_delivered);
+        let by_key = signals.iter().position(|signal| key.is_some() && signal.sender == sender);
+        let may_be_repeated = |signal: &LostSignal| {
+            let has_other_key = key.is_some() && matches!(signal.sender, Sender::Caller(Some(_)));
+            !signal.is_delivered && !has_other_key && signal.value == *value
+        };
+        let place = by_key.or_else(|| signals.iter().position(may_be_repeated));
+        if place.is_some_and(|place| mem::replace(&mut signals[place].is_delivered, true)) {
+            return true;
+        }
+
+        let is_certain =
+            by_key.is_some() || place.is_some_and(|place| signals[place].sender == Sender::Actor);
+        if first_missing.is_some() && !(is_certain && place == first_missing) {
+            self.doubt_record(
+                "a signal since the restore may repeat a recorded one, or has overtaken it",
+            );
+        }
+        false
     }
 
     /// Returns whether a step need not be sent now, because a lost run has its outcome or may have it.
@@ -109,6 +188,40 @@ impl JournalWriter<'_, '_> {
     /// Whether a step whose deadline has passed may still get an outcome that was in time.
     pub(super) fn suspends_deadlines(&self) -> bool {
         self.safeguards.lost.is_some() && (self.asks_about_restore() || self.is_catching_up())
+    }
+
+    /// Keeps the work of a lost run in view, if an answer has let the saga end without it.
+    pub(super) fn mark_steps_left_behind(&mut self) {
+        let Some(lost) =
+            self.safeguards.lost.as_ref().filter(|_| Clause::MarkStepsLeftBehind.holds())
+        else {
+            return;
+        };
+
+        let seed = self.safeguards.seed.unwrap_or(self.progress.run);
+        let own = Trail::of(self.journal)
+            .operations
+            .into_iter()
+            .filter(|own| own.label.kind == Kind::Step);
+        let own_keys: BTreeSet<_> =
+            own.map(|own| step_key(seed, &own.label.name, own.number)).collect();
+        let is_left_behind = |line: &TimelineEntry| {
+            let may_have_moved_money =
+                line.role != Some(Role::Independent) && line.status != TimelineStatus::Failed;
+            may_have_moved_money && line.key.as_ref().is_some_and(|key| !own_keys.contains(key))
+        };
+
+        let recorded = lost.runs.iter().flat_map(LostRun::lines);
+        let steps = recorded.filter(is_left_behind).take(NAMED_STEPS_MAX);
+        let names: Vec<_> = steps
+            .map(|line| format!("`{line}` (key {})", line.key.as_deref().unwrap_or_default()))
+            .collect();
+        if !names.is_empty() {
+            self.add_possible_loss(&format!(
+                "it has ended without steps that a restore has lost: {}",
+                names.join(", ")
+            ));
+        }
     }
 
     /// Forgets the lost runs once their saga has ended or is deleted. Dormant ones are meant for a later saga.

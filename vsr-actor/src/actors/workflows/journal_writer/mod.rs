@@ -11,6 +11,7 @@ mod lost_runs;
 mod outcomes;
 mod questions;
 mod queue;
+mod repeated_calls;
 mod restored;
 mod room;
 mod saga;
@@ -211,7 +212,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         let (fingerprint, is_repeat) = (self.rules.compare)(input, first_fingerprint)?;
         if is_new {
             self.begin(input.clone(), fingerprint, starter);
-            self.ask_if_key_is_lost();
+            self.ask_if_key_is_lost(input);
         }
 
         let accepted = if is_new {
@@ -226,7 +227,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
     fn begin(&mut self, input: Encoded, input_fingerprint: u64, starter: Starter) {
         let run = self.call.random() | 1;
-        let version = self.call.commit.version;
+        let version = self.version_for(&input);
         *self.progress = Progress {
             run,
             version,
@@ -244,7 +245,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 Starter::Parent(parent) => parent.seed,
                 _ => run,
             };
-            let seed = self.lost_seed().unwrap_or(seed);
+            let seed = self.seed_for(&input, seed);
             self.safeguards.seed = Some(seed);
             self.safeguards.trace = self.call.outputs.trace;
             self.safeguards.owner = starter.waiter().map(|waiter| waiter.run);
@@ -326,8 +327,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 self.replied(id, answer);
             }
             Control::RepliedUnchanged(Waiter { run, id }) if run == own => {
-                self.note_unchanged(id);
-                self.replied(id, answer);
+                if !self.puts_off_call(id, answer.as_ref()) {
+                    self.note_unchanged(id);
+                    self.replied(id, answer);
+                }
             }
             Control::Overflow(Waiter { run, id }, outcome) if run == own => {
                 self.take_overflow(id, outcome)?
@@ -354,8 +357,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Control::MayHaveRun if self.progress.is_unfinished() => {
                 self.safeguards.declared.may_have_run = true
             }
-            Control::CatchUp { is_doubted } if self.progress.is_unfinished() => {
-                self.catch_up_with_parent(is_doubted)
+            Control::CatchUp { doubt } if self.progress.is_unfinished() => {
+                self.catch_up_with_parent(doubt)
             }
             Control::Wake => self.wake(),
             _ => {}

@@ -135,6 +135,9 @@ impl JournalWriter<'_, '_> {
         self.safeguards.blocked.remove(&id);
         self.safeguards.repeats.remove(&id);
         self.safeguards.succeeded.remove(&id);
+        if let Some(lost) = &mut self.safeguards.lost {
+            lost.calls.remove(&id);
+        }
         self.safeguards.declared.in_flight.retain(|operation| operation.id != id);
 
         let size = size_of(&outcome);

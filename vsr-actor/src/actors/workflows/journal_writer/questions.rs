@@ -7,7 +7,6 @@ use crate::actors::{
         control::{Decision, encoded},
         declarations::{OpenQuestion, Proposal},
         journal::{Entry, Outcome, is_err},
-        lost_run::Stage,
         question::{Choice, Doubt, OperatorAnswer, Ruling},
         stored::Stuck,
     },
@@ -64,7 +63,7 @@ impl JournalWriter<'_, '_> {
             Choice::Resume => {
                 self.safeguards.declared.may_have_run = false;
                 self.safeguards.declared.planned.clear();
-                self.enter(Stage::HasLeft);
+                self.leave_record_behind();
                 Ruling::Retry
             }
             Choice::CatchUp => {
@@ -202,6 +201,9 @@ impl JournalWriter<'_, '_> {
         self.safeguards.leftovers = None;
 
         self.unblock(false);
+        if !self.is_catching_up() {
+            self.send_held_calls();
+        }
         for id in self.open_ids() {
             if !self.safeguards.blocked.contains_key(&id) {
                 self.request_step(id);

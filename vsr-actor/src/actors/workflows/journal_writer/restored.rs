@@ -10,6 +10,7 @@ use crate::actors::{
         control::{Command, Control, Decision},
         declarations::PlannedOperation,
         journal::{Details, Entry, Label, MILLISECOND, entries},
+        lost_run::Stage,
         question::{Doubt, QuestionKind},
         stored::PendingOperation,
         terms::{Role, Terms},
@@ -78,8 +79,9 @@ impl JournalWriter<'_, '_> {
         // A plain workflow passes this on to its children.
         self.safeguards.declared.may_have_run = true;
 
-        // The receiver may have heard more than the archive has recorded.
-        self.doubt_record();
+        self.doubt_record(
+            "an operator has questioned it, so a receiver may have heard more than the archive has",
+        );
         if self.is_catching_up() {
             return true;
         }
@@ -92,7 +94,7 @@ impl JournalWriter<'_, '_> {
         }
 
         if !self.asks_about_restore() {
-            let text = "it was restored from a backup, and may have paid or refunded since then";
+            let text = "it was restored, and may have paid or refunded since its data ends";
             self.safeguards.declared.planned.clear();
             self.ask_about_restore(text.into());
         }
@@ -122,15 +124,18 @@ impl JournalWriter<'_, '_> {
             decision.cause = outcome.clone().err();
         }
         decision.starts.retain(|(label, _)| label.id < first.id);
+        if self.stage() == Some(Stage::PassesEnd) {
+            // The end of the record decides whether it must ask.
+            return;
+        }
 
         let planned: Vec<_> =
             planned.into_iter().filter(|next| next.label.id >= first.id).collect();
-        // The plan names an end with its result.
-        let next = planned.first().map(|next| &next.label).filter(|next| next.id == first.id);
-        let next = next.unwrap_or(&first);
+        // The plan names an end with its result, and leaves out what only keeps the books.
+        let next = planned.first().map_or(&first, |next| &next.label);
         if self.is_catching_up() {
             self.leave_record(format!(
-                "it cannot catch up, because its next operation `{next}` differs from the record"
+                "it cannot catch up, because it differs from the record at or before `{next}`"
             ));
         } else {
             self.ask_about_restore(format!(

@@ -11,6 +11,10 @@ const SIGNAL_BYTES: usize = 48;
 
 impl JournalWriter<'_, '_> {
     pub(super) fn signal(&mut self, signal: Encoded) -> Result<(), Failure> {
+        if self.safeguards.lost.is_some() && self.has_had_signal(&signal) {
+            return Ok(());
+        }
+
         let has_aborted = self.is_saga() && self.safeguards.cause.is_some();
         if self.progress.end.is_some() || has_aborted {
             return Err(Failure::WorkflowEnded);
@@ -22,10 +26,6 @@ impl JournalWriter<'_, '_> {
         if self.has_overdue_timer() {
             // The timer waits for a blocked result, and the signal must not overtake it.
             return Err(Failure::overloaded("a limit that makes this workflow stuck"));
-        }
-
-        if self.is_catching_up() {
-            self.doubt_record();
         }
 
         // Code that has found no signal may be about to return. Nothing depends on that yet, so it finds this one.
