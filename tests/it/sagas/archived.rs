@@ -167,7 +167,8 @@ impl<T: ActorTypes> ArchivedGroup<T> {
     pub(crate) async fn restore(&mut self, op: Option<u64>) {
         let (archive, catalog) = self.catalog().await;
         let (directory, cluster) = self.site.prepare_restore();
-        let provenance = Provenance { location: "memory", has_later_line: false };
+        let provenance =
+            Provenance { location: "memory", has_later_line: false, has_given_up_waiting: false };
 
         let restore = Restore {
             archive: &archive,
