@@ -39,8 +39,8 @@ fn one_answer_settles_all_recorded_orders_without_the_provider() {
     let summary = shop.ok("recovery");
     for text in [
         "- 2 sagas of the restored data went on",
-        "- 2 sagas began, and may have reached a provider",
-        "- 1 saga began, and reached no provider",
+        "- 2 sagas began, and may have dealt with a provider",
+        "- 1 saga began, and had no step and no signal",
         "knows every request",
         CATCH_UP,
     ] {

@@ -9,7 +9,7 @@ use std::fs;
 use vsr_test_support::until;
 
 #[test]
-fn a_lost_effect_needs_a_confirmation_and_the_advised_command_lists_it() {
+fn a_repeat_of_a_lost_effect_stays_held_and_the_advised_command_lists_the_lost_one() {
     let site = Site::new(SHOP);
     let receipts = site.directory.join("receipts");
     fs::create_dir(&receipts).unwrap();
@@ -26,18 +26,24 @@ fn a_lost_effect_needs_a_confirmation_and_the_advised_command_lists_it() {
     let flags = format!("{flags} --restore-from archive --restore-until {cut}");
     let restored = site.start_alone(&flags).ready();
     let admin = format!("--admin {}", restored.ports.admin_address());
-    site.fails(&format!("recovery continue {admin}"), 1, "add --yes");
 
     let summary = site.ok(&format!("recovery {admin}"));
-    assert!(
-        summary.contains("Held: all effects") && summary.contains("- 1 request of"),
-        "{summary}"
-    );
+    assert!(summary.contains("- 1 request named "), "{summary}");
 
-    let advice = summary.split('`').find(|part| part.starts_with("shop archive effects"));
-    let listed = site.ok(&advice.expect(&summary).replacen("shop", "", 1).replace('\'', ""));
+    let steps = site.ok(&format!("recovery continue {admin}"));
+    let advice = steps.split('`').find(|part| part.starts_with("shop archive effects"));
+    let listed = site.ok(&advice.expect(&steps).replacen("shop", "", 1).replace('\'', ""));
     assert!(listed.contains(receipt.file_name().unwrap().to_str().unwrap()), "{listed}");
 
-    site.ok(&format!("recovery continue --yes {admin}"));
-    assert_eq!(site.ok(&format!("effects resume {admin}")), "effects are not held\n");
+    Customer::of(&restored).order("1", "pen");
+    let repeat = until(|| {
+        let list = site.ok(&format!("effects list {admin}"));
+        let held = list.lines().skip(1).find(|row| row.split(' ').any(|word| word == "held"));
+        held.and_then(|row| Some(row.split_once(' ')?.0.to_owned())).ok_or(list.clone())
+    });
+    site.ok(&format!("effects delete {repeat} {admin}"));
+    site.ok(&format!("effects resume {admin}"));
+
+    assert!(site.ok(&format!("recovery {admin}")).contains("Nothing is left to do"));
+    assert_eq!(files_below(receipts), [receipt]);
 }

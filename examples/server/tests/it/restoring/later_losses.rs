@@ -7,7 +7,7 @@ use std::fs;
 /// Returns the word that follows `start` in an error, without its punctuation.
 fn advised<'a>(start: &str, error: &'a str) -> &'a str {
     let rest = error.split_once(start).expect(error).1;
-    rest.split_whitespace().next().unwrap().trim_end_matches([',', '.'])
+    rest.split_whitespace().next().unwrap().trim_end_matches([',', '.', ':'])
 }
 
 /// Restores the group, lets it archive more, and loses it again. Returns its total and its line.
