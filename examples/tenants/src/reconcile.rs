@@ -164,7 +164,7 @@ impl Restored<'_> {
         Ok(())
     }
 
-    /// The debit comes first, because a saga whose own debit is refused leaves its record for good.
+    /// The debit comes first, so that the report can say why it is refused.
     async fn repeat_recorded_debits(&mut self) -> Result<(), ActorError> {
         for recorded in Recorded::all(self.system).await? {
             let Recorded { key, transfer, .. } = &recorded;
