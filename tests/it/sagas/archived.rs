@@ -29,16 +29,16 @@ pub(crate) enum Order {
     EffectsFirst,
 }
 
-pub(crate) struct ArchivedGroup<T: ActorTypes> {
+pub(crate) struct ArchivedGroup<T: ActorTypes, const VERSION: u32 = 0> {
     /// A client of the primary.
     pub(crate) system: ActorSystem,
-    pub(crate) site: Site<T>,
+    pub(crate) site: Site<T, VERSION>,
     /// The moment of the first bucket at which that had a base and an operation of the actors.
     founded_at: usize,
 }
 
 /// The replicas, and all that outlasts them.
-pub(crate) struct Site<T: ActorTypes> {
+pub(crate) struct Site<T: ActorTypes, const VERSION: u32> {
     /// Each restored group gets a new one, so it has only one line.
     pub(crate) bucket: Bucket,
     pub(crate) config: Config,
@@ -47,7 +47,7 @@ pub(crate) struct Site<T: ActorTypes> {
     order: Order,
     effects: Effects,
     network: ReplicaNetwork,
-    processes: Vec<Process<T>>,
+    processes: Vec<Process<T, VERSION>>,
     disks: Disks,
 }
 
@@ -57,15 +57,15 @@ enum Disks {
 }
 
 /// Dropping it is a crash.
-struct Process<T: ActorTypes> {
-    replica: Handle<Actors<T>>,
+struct Process<T: ActorTypes, const VERSION: u32> {
+    replica: Handle<Actors<T, VERSION>>,
     watch: Watch,
     runner: JoinSet<()>,
     writer: JoinSet<()>,
     _deliveries: JoinSet<()>,
 }
 
-impl<T: ActorTypes> ArchivedGroup<T> {
+impl<T: ActorTypes, const VERSION: u32> ArchivedGroup<T, VERSION> {
     pub(crate) async fn new(replicas: usize, effects: Effects, order: Order) -> Self {
         let mut site = Site {
             bucket: Bucket::default(),
@@ -120,6 +120,15 @@ impl<T: ActorTypes> ArchivedGroup<T> {
             process.runner = JoinSet::from_iter([effects.clone().run(process.replica.clone())]);
         }
         self.site.effects = effects;
+    }
+
+    /// Gives a stopped group the binary of another version.
+    pub(crate) fn install<const OTHER: u32>(self, effects: Effects) -> ArchivedGroup<T, OTHER> {
+        let Site { bucket, config, records_losses, order, network, disks, .. } = self.site;
+        let processes = Vec::new();
+        let site =
+            Site { bucket, config, records_losses, order, effects, network, processes, disks };
+        ArchivedGroup { system: self.system, site, founded_at: self.founded_at }
     }
 
     /// Crashes the primary, and starts it again.
@@ -180,7 +189,7 @@ impl<T: ActorTypes> ArchivedGroup<T> {
             memory_bytes: self.site.config.actor_memory_bytes,
             provenance: self.site.records_losses.then_some(provenance),
         };
-        restore.run(Actors::<T>::default()).await.unwrap();
+        restore.run(Actors::<T, VERSION>::default()).await.unwrap();
 
         self.site.disks = Disks::Restored(directory);
         self.start().await;
@@ -190,7 +199,9 @@ impl<T: ActorTypes> ArchivedGroup<T> {
     pub(crate) async fn restore_backup(&mut self, file: impl AsRef<Path>) {
         let (directory, cluster) = self.site.prepare_restore();
         let log = log_in(&directory);
-        log.force_from(file.as_ref(), FIRST, cluster, Actors::<T>::default()).await.unwrap();
+        log.force_from(file.as_ref(), FIRST, cluster, Actors::<T, VERSION>::default())
+            .await
+            .unwrap();
 
         self.site.disks = Disks::Restored(directory);
         self.start().await;
@@ -210,12 +221,11 @@ impl<T: ActorTypes> ArchivedGroup<T> {
 
     /// Does what `recovery continue` does.
     pub(crate) async fn end_holds(&self) {
-        self.system.release_sagas().await.unwrap();
-        self.system.resume_effects().await.unwrap();
+        self.system.end_restore_holds().await.unwrap();
     }
 }
 
-impl<T: ActorTypes> Site<T> {
+impl<T: ActorTypes, const VERSION: u32> Site<T, VERSION> {
     fn archive(&self) -> Archive {
         Archive::new(Arc::new(self.bucket.clone()), Keys::default())
     }
@@ -244,7 +254,7 @@ impl<T: ActorTypes> Site<T> {
         ActorSystem::new(self.primary().await.replica.client()).with_deadline(DEADLINE)
     }
 
-    async fn launch(&self, id: ReplicaId) -> Process<T> {
+    async fn launch(&self, id: ReplicaId) -> Process<T, VERSION> {
         let mut config = self.config.clone();
         config.seed = Some(1 + u64::from(id.0));
         let holds_effects = self.order == Order::ArchiveFirst;
@@ -269,9 +279,10 @@ impl<T: ActorTypes> Site<T> {
         }
     }
 
-    async fn primary(&self) -> &Process<T> {
+    async fn primary(&self) -> &Process<T, VERSION> {
         let serving = async || {
-            let leads = |process: &&Process<T>| process.replica.status().protocol.is_primary;
+            let leads =
+                |process: &&Process<T, VERSION>| process.replica.status().protocol.is_primary;
             let primaries = self.processes.iter().filter(leads);
             let last = primaries.max_by_key(|process| process.replica.status().protocol.view)?;
             last.replica.client().read_linearizable(|_| ()).await.ok()?;

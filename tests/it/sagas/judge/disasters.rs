@@ -76,6 +76,7 @@ pub(super) async fn play(
 
     records::compare(&group, unknown_since, &mut log.situations).await;
     recovery::follow_summary(&group, starter, job).await;
+    recovery::resume_held_names(&mut group, &mut log).await;
     history::drive(&mut Group::Archived(&mut group), ROUNDS_MAX, &mut log).await;
 
     // A fault can make the two runs differ, and then only an operator can compare them.

@@ -86,6 +86,8 @@ pub(super) struct Log {
     /// The kinds of the questions that have needed thought.
     pub(super) questions: Vec<String>,
     pub(super) situations: Vec<String>,
+    /// How often each saga was told to catch up.
+    pub(super) catch_ups: BTreeMap<String, u32>,
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -117,7 +119,7 @@ pub(super) async fn judge(
     program: &[Part],
     log: &mut Log,
 ) -> Vec<WorkflowInfo> {
-    let Log { questions, situations } = log;
+    let Log { questions, situations, .. } = log;
     let sagas = sagas(system).await;
     let has_asked = !questions.is_empty();
     situations.append(questions);

@@ -192,6 +192,7 @@ fn sagas_are_right_after_disasters_and_rewinds() {
         "an unknown payment",
         "a stand-in",
         "a catch-up",
+        "another catch-up",
         "Restored",
         "RaisesPrices",
         "cancelled",

@@ -15,6 +15,9 @@ use vsr_actor::actors::{
     workflows::{saga::*, *},
 };
 
+/// After these, the operator takes the refusal of a call as final, and compares the runs by hand.
+const CATCH_UPS_MAX: u32 = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Clerk {
     Approves,
@@ -80,8 +83,7 @@ pub(super) async fn attend(system: &ActorSystem, log: &mut Log) {
     for saga in sagas.into_iter().filter(|saga| saga.possible_loss.is_none()) {
         let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
         if let Some(question) = timeline.question {
-            if question.choices.contains(&Choice::CatchUp) {
-                log.situations.push("a catch-up".into());
+            if tries_catch_up(&saga.key, &question, log) {
                 catch_up(system, &saga.key, &question).await;
                 continue;
             }
@@ -101,6 +103,23 @@ pub(super) async fn attend(system: &ActorSystem, log: &mut Log) {
             system.retry_workflow(Job::NAME, &saga.key).await.unwrap();
         }
     }
+}
+
+/// Whether catching up is offered and can still help. If so, it notes that answer.
+fn tries_catch_up(key: &str, question: &Question, log: &mut Log) -> bool {
+    let earlier = log.catch_ups.entry(key.into()).or_default();
+    if !question.choices.contains(&Choice::CatchUp) || *earlier == CATCH_UPS_MAX {
+        return false;
+    }
+
+    *earlier += 1;
+    if question.text.contains("answer catch-up again") {
+        // One answer must do, unless something has gone wrong.
+        log.questions.push("another catch-up".into());
+    } else {
+        log.situations.push("a catch-up".into());
+    }
+    true
 }
 
 async fn catch_up(system: &ActorSystem, key: &str, question: &Question) {

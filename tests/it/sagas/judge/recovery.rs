@@ -1,8 +1,9 @@
-//! An operator who does only what the command `recovery` says, up to the questions.
+//! An operator who does only what the command `recovery` says, apart from the questions.
 
 use super::{
     code::{Job, ROOT, Types},
-    history::Starter,
+    group::Group,
+    history::{self, Log, Starter},
     teller,
     world::world,
 };
@@ -37,6 +38,20 @@ pub(super) async fn follow_summary(group: &ArchivedGroup<Types>, starter: Starte
     group.end_holds().await;
     sleep(SECOND / 10).await;
     repeat_start(system, starter, job).await;
+}
+
+/// Takes the last step of the summary, once the sagas have had some rounds to catch up.
+pub(super) async fn resume_held_names(group: &mut ArchivedGroup<Types>, log: &mut Log) {
+    // There are no repeats to delete, because all effects here are steps of sagas, and their questions show them.
+    let archived = group.summary().await.archived;
+    let lists_steps = archived.is_some_and(|archived| !archived.other_effects.is_empty());
+    world(|world| world.report(lists_steps, "takes a saga's step for a plain effect"));
+
+    if !group.system.stats().await.unwrap().held_effect_types.is_empty() {
+        log.situations.push("a held name".into());
+        history::drive(&mut Group::Archived(group), 3, log).await;
+        group.system.resume_effects().await.unwrap();
+    }
 }
 
 /// A repeat is harmless if the restored data has the start.

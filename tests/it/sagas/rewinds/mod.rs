@@ -1,7 +1,13 @@
 //! What a group knows after a restore from its archive, and how its sagas catch up.
 
+mod calls;
+mod deletions;
+mod deploys;
+mod effects;
 mod idempotency;
 mod records;
+mod repeated;
+mod signals;
 mod starts;
 mod stored;
 mod summaries;
@@ -13,7 +19,8 @@ use crate::{
 use tokio::time::advance;
 use vsr_actor::actors::Archived;
 
-type Shop = ArchivedGroup<(Account, Teller, Run<Job>)>;
+type Types = (Account, Teller, Run<Job>, Run<Gift>);
+type Shop = ArchivedGroup<Types>;
 
 /// Starts jobs for a fee.
 #[derive(Default, Serialize, Deserialize)]
@@ -32,6 +39,29 @@ impl Teller {
     #[message]
     fn notify(&mut self, cx: &mut ActorContext<Self>) {
         cx.effect(Letter);
+    }
+
+    #[transaction]
+    fn sell(&mut self, tx: &mut Transaction<Self>, cents: i64) -> Result<(), KeyTaken> {
+        tx.try_start("1", Gift { cents })
+    }
+
+    #[message]
+    fn forward(&mut self, cx: &mut ActorContext<Self>) {
+        cx.send::<Run<Job>>("1", WorkflowMessage::Signal(true));
+    }
+}
+
+/// Unlike a job, it has an input.
+#[derive(Serialize, Deserialize)]
+struct Gift {
+    cents: i64,
+}
+
+#[vsr_actor::saga(name = "gift")]
+impl Gift {
+    async fn run(self, mut cx: Saga<Self>) -> Result<i64, Aborted> {
+        cx.irreversible(bank("wire", self.cents)).await
     }
 }
 
@@ -57,7 +87,7 @@ async fn order(mut cx: Saga<Job>) -> Result<i64, Aborted> {
     cx.irreversible(bank("wire", 100)).await
 }
 
-impl Jobs for Shop {
+impl<const VERSION: u32> Jobs for ArchivedGroup<Types, VERSION> {
     fn system(&self) -> &ActorSystem {
         &self.system
     }
@@ -67,7 +97,9 @@ impl Shop {
     async fn open(effects: Effects) -> Self {
         Self::new(1, effects, Order::ArchiveFirst).await
     }
+}
 
+impl<const VERSION: u32> ArchivedGroup<Types, VERSION> {
     /// Starts the saga `1`, and returns a moment at which it waits.
     async fn begin(&self) -> u64 {
         self.job("1").start(Job).await.unwrap();
@@ -101,6 +133,22 @@ impl Shop {
         self.answer("1", Choice::CatchUp, None).await.unwrap();
         sleep(MINUTE).await;
         assert_eq!(requests(), before);
+    }
+
+    /// Does what `workflows answer catch-up` does for these sagas, and returns those that still ask.
+    async fn catch_up_all<'a>(&self, keys: &[&'a str]) -> Vec<&'a str> {
+        for key in keys {
+            let question = self.timeline(key).await.question.expect("the saga asks");
+            let answer = OperatorAnswer::new(question.number, Choice::CatchUp);
+            self.system.answer_saga(Job::NAME, key, answer).await.unwrap();
+        }
+        sleep(MINUTE).await;
+
+        let mut asking = Vec::new();
+        for key in keys {
+            asking.extend(self.timeline(key).await.question.map(|_| *key));
+        }
+        asking
     }
 
     async fn findings(&self) -> Archived {

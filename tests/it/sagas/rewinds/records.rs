@@ -3,6 +3,8 @@
 use super::{Shop, order, outline};
 use crate::bank::*;
 use futures_util::future::try_join;
+use tokio::time::advance;
+use vsr_actor::actors::inject::{Clause, remove_clause};
 
 /// Rewinds to before the approval of an order that has ended since.
 async fn lose_the_end(hours: u32) -> Shop {
@@ -129,7 +131,7 @@ async fn a_questioned_saga_keeps_its_record_and_asks_at_the_end_of_that() {
     assert_eq!(shop.question("1").await.recorded, recorded);
 
     shop.catch_up().await;
-    assert!(shop.question("1").await.text.contains("may have got further"));
+    assert!(shop.question("1").await.text.contains("an operator has questioned it"));
     assert_refused(shop.answer("1", Choice::CatchUp, None).await, "does not take catch-up");
     shop.answer("1", Choice::Resume, None).await.unwrap();
     assert_eq!((shop.approve().await, sum("charge")), (Ok(100), 100));
@@ -142,8 +144,68 @@ async fn a_saga_whose_call_is_now_refused_asks_before_it_refunds() {
     shop.catch_up().await;
 
     let question = shop.question("1").await;
-    assert!(question.text.contains("cannot catch up"), "{question:#?}");
-    assert_eq!((question.planned[0].is_undo, sum("refund")), (true, 0));
+    assert!(question.text.contains("has refused its call"), "{question:#?}");
+    assert_eq!((sum("refund"), shop.balance().await), (0, -1000));
+
+    shop.system.actor::<Account>("ada").request(1000).await.unwrap();
+    shop.catch_up().await;
+    assert_eq!((shop.approve().await, shop.balance().await), (Ok(100), -100));
+    assert_eq!([sum("charge"), sum("refund")], [100, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unfinished_saga_whose_call_has_another_reply_asks_at_the_end_of_its_record() {
+    let shop = lose_the_middle().await;
+    shop.system.actor::<Account>("ada").request(-500).await.unwrap();
+    shop.catch_up().await;
+
+    let question = shop.question("1").await;
+    assert!(question.text.contains("has had another result"), "{question:#?}");
+    assert_eq!(shop.balance().await, -600);
+}
+
+/// Returns the possible loss of a saga whose new code no longer has the recorded charge.
+async fn end_without_the_charge(choice: Choice) -> Option<String> {
+    let mut shop = lose_the_middle().await;
+    shop.deploy(saga(async |cx| cx.sleep(10 * SECOND).await.and(Ok(0))));
+    shop.catch_up().await;
+
+    shop.answer("1", choice, None).await.unwrap();
+    assert_eq!(shop.result().await, Ok(0));
+    let loss = shop.later().await.possible_loss;
+    shop.crash().await;
+    loss
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_ends_without_a_recorded_charge_is_a_possible_loss() {
+    for choice in [Choice::Retry, Choice::Resume] {
+        let loss = end_without_the_charge(choice).await.expect("the charge stands");
+        let names =
+            |charge: &String| loss.contains(&charge.replace("charge", "`step charge` (key"));
+        assert!(keys().iter().any(names), "{loss}");
+
+        remove_clause(Some(Clause::MarkStepsLeftBehind));
+        assert_eq!(end_without_the_charge(choice).await, None);
+        remove_clause(None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_keeps_its_due_time() {
+    let mut shop = Shop::open(saga(order)).await;
+    let cut = shop.moment().await;
+    shop.begin().await;
+    advance(50 * MINUTE).await;
+    shop.rewind(cut).await;
+
+    shop.end_holds().await;
+    shop.job("1").start(Job).await.unwrap();
+    shop.catch_up().await;
+    assert_eq!((shop.later().await.status, shop.balance().await), (Running, -100));
+
+    advance(5 * MINUTE).await;
+    assert_eq!((shop.later().await.status, shop.balance().await), (Failed, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -214,5 +276,7 @@ async fn a_recorded_step_is_not_sent_when_its_turn_leaves_the_record() {
     shop.rewind(cut).await;
     shop.deploy(tip_and_wire(120));
     shop.catch_up().await;
-    assert!(shop.question("1").await.text.contains("`step wire` differs from the record"));
+    assert!(
+        shop.question("1").await.text.contains("differs from the record at or before `step wire`")
+    );
 }

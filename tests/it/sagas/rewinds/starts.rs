@@ -1,6 +1,6 @@
 //! Sagas that have begun after the cut.
 
-use super::{Shop, order, outline};
+use super::{Gift, Sell, Shop, Teller, order, outline};
 use crate::bank::*;
 
 const BY_HAND: [Choice; 2] = [Choice::Completed, Choice::Failed];
@@ -73,6 +73,36 @@ async fn a_start_under_the_key_of_a_harmless_saga_asks_also_after_the_hold() {
     assert_eq!(shop.balance().await, 0);
     shop.catch_up().await;
     assert_eq!((shop.approve().await, shop.balance().await), (Ok(100), -100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_input_under_a_lost_key_has_its_own_steps_and_ends_as_a_possible_loss() {
+    let mut shop = Shop::open(Effects::new().saga(Gift::run)).await;
+    let sell = async |shop: &Shop, cents| {
+        shop.system.actor::<Teller>("main").invoke(Sell { cents }).await.unwrap().unwrap();
+        sleep(MINUTE).await;
+    };
+    let cut = shop.moment().await;
+    sell(&shop, 30).await;
+    let lost_key = keys()[0].replace("wire ", "");
+    shop.rewind(cut).await;
+
+    shop.end_holds().await;
+    sell(&shop, 70).await;
+    let timeline = shop.system.workflow_timeline("gift", "1").await.unwrap().unwrap();
+    let question = timeline.question.unwrap();
+    let answer = async |choice| {
+        shop.system.answer_saga("gift", "1", OperatorAnswer::new(question.number, choice)).await
+    };
+    assert_refused(answer(Choice::CatchUp).await, "does not take catch-up");
+    assert_eq!(requests(), 1);
+
+    answer(Choice::Resume).await.unwrap();
+    sleep(MINUTE).await;
+    let gift = shop.system.workflow::<Gift>("1");
+    let loss = gift.status().await.unwrap().unwrap().possible_loss.unwrap();
+    assert!(loss.contains(&lost_key), "{loss}");
+    assert_eq!((gift.result().await.unwrap(), keys().len(), sum("wire")), (Ok(70), 2, 100));
 }
 
 #[tokio::test(start_paused = true)]

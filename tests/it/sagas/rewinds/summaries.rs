@@ -29,6 +29,8 @@ async fn plain_effects_and_the_steps_of_plain_workflows_are_counted() {
     let mut shop = Shop::open(code.on(async |Letter, _| Ok(()))).await;
     let teller = shop.system.actor::<Teller>("main");
     teller.invoke(Notify {}).await.unwrap();
+    sleep(MINUTE).await;
+    assert_eq!(shop.system.stats().await.unwrap().pending_effects, 0);
     let cut = shop.archived().await;
 
     teller.invoke(Notify {}).await.unwrap();
@@ -37,7 +39,7 @@ async fn plain_effects_and_the_steps_of_plain_workflows_are_counted() {
     shop.rewind(cut).await;
 
     let counts = shop.findings().await.other_effects;
-    assert_eq!(counts, [("job".into(), 1), ("teller".into(), 2)].into());
+    assert_eq!(counts, [("letter".into(), 2), ("wire".into(), 1)].into());
     assert_eq!(shop.lost_sagas().await, [0, 0, 0]);
 }
 

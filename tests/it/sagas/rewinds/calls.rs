@@ -1,0 +1,80 @@
+//! Sagas that catch up call their actors in another order than in the lost group.
+
+use super::Shop;
+use crate::bank::*;
+
+/// The account covers one such purchase, as if it were the last item in stock.
+async fn purchase(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    charge(&mut cx).await?;
+    cx.undoable(book(-1000), |_| book(1000)).await?;
+    if cx.signal(HOUR).await? != Some(true) {
+        return cx.abort("not approved");
+    }
+    cx.irreversible(bank("wire", 100)).await
+}
+
+/// The item goes to `rejected`, is sold out for `late`, and then goes to `shipped`.
+async fn lose_three_purchases() -> Shop {
+    let mut shop = Shop::open(saga(purchase)).await;
+    let cut = shop.moment().await;
+    shop.job("rejected").start(Job).await.unwrap();
+    sleep(5 * SECOND).await;
+    shop.job("late").run(Job).await.unwrap().unwrap_err();
+    shop.job("rejected").signal(false).await.unwrap();
+    shop.job("rejected").result().await.unwrap().unwrap_err();
+    shop.job("shipped").signal_with_start(Job, true).await.unwrap();
+    shop.job("shipped").result().await.unwrap().unwrap();
+
+    shop.rewind(cut).await;
+    shop.end_holds().await;
+    shop
+}
+
+async fn assert_two_answers_suffice(keys: [&str; 2]) {
+    let shop = lose_three_purchases().await;
+    let before = requests();
+    let asking = shop.catch_up_all(&keys).await;
+    assert_eq!(shop.catch_up_all(&asking).await, [""; 0]);
+
+    assert_eq!(shop.timeline("rejected").await.info.status, Failed);
+    assert_eq!(shop.timeline("shipped").await.info.status, Completed);
+    assert_eq!((shop.balance().await, requests()), (-1000, before));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rivals_for_the_last_item_catch_up_in_their_original_order() {
+    assert_two_answers_suffice(["rejected", "shipped"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rivals_for_the_last_item_catch_up_in_the_opposite_order() {
+    assert_two_answers_suffice(["shipped", "rejected"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purchase_that_was_sold_out_stays_so_although_the_item_is_there() {
+    let shop = lose_three_purchases().await;
+    let before = requests();
+    assert_eq!(shop.catch_up_all(&["late"]).await, [""; 0]);
+
+    assert_eq!(shop.timeline("late").await.info.status, Failed);
+    assert_eq!((shop.balance().await, requests()), (0, before));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_is_now_refused_asks_although_the_code_catches_that() {
+    let code = saga(async |mut cx| {
+        let cents = cx.irreversible(bank("wire", 100)).await?;
+        _ = cx.independent(book(-5)).catch().await?;
+        Ok(cents)
+    });
+    let mut shop = Shop::open(code).await;
+    let cut = shop.moment().await;
+    shop.job("1").run(Job).await.unwrap().unwrap();
+    shop.rewind(cut).await;
+
+    shop.system.actor::<Account>("ada").request(-1000).await.unwrap();
+    shop.catch_up().await;
+    let question = shop.question("1").await;
+    assert!(question.text.contains("has refused its call"), "{question:#?}");
+}
