@@ -56,8 +56,10 @@ pub(super) async fn check(system: &ActorSystem, key: &str) {
     ];
     let has_cause = causes.iter().any(|(holds, _)| *holds);
     let has_run_again = saga.possible_loss.as_ref().is_some_and(|loss| loss.contains(RAN_AGAIN));
-    let may_be_marked =
-        has_cause || has_run_again || timeline.entries.iter().any(is_unseen_deletion);
+    let may_be_marked = has_cause
+        || has_run_again
+        || names_lost_step(&timeline)
+        || timeline.entries.iter().any(is_unseen_deletion);
 
     world(|world| {
         world.report(is_marked && !may_be_marked, "a possible loss without a cause");
@@ -67,6 +69,13 @@ pub(super) async fn check(system: &ActorSystem, key: &str) {
             world.report(holds && must_be_marked && !is_marked, violation);
         }
     });
+}
+
+/// Whether its mark names a step of a lost run that the saga has not taken.
+fn names_lost_step(Timeline { info, entries, .. }: &Timeline) -> bool {
+    let Some(loss) = &info.possible_loss else { return false };
+    let is_taken = |key: &String| entries.iter().any(|entry| entry.key.as_ref() == Some(key));
+    world(|world| world.records.shown.iter().any(|key| loss.contains(key) && !is_taken(key)))
 }
 
 /// Only a call counts, because a child passes its error on to its parent.

@@ -19,6 +19,8 @@ pub(super) const RAN_AGAIN: &str = "another run under its key";
 pub(super) struct Records {
     /// The keys of the steps whose answer from the provider is recorded.
     answered: BTreeSet<String>,
+    /// The keys of all recorded steps.
+    pub(super) shown: BTreeSet<String>,
     /// The work of the sagas that have completed in the archive, until an operator rules on any saga.
     pub(super) vouched: BTreeSet<String>,
     /// The requests for which the operator has asked the provider.
@@ -75,6 +77,7 @@ pub(super) async fn compare(
             world.records.unknown.extend(is_unknown.then(|| sent.clone()));
             world.lost.extend((is_unknown || is_shown).then_some(sent));
         }
+        world.records.shown = recorded;
     });
 }
 

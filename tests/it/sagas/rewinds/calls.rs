@@ -1,6 +1,6 @@
 //! Sagas that catch up call their actors in another order than in the lost group.
 
-use super::Shop;
+use super::{Collect, FORGETS_FEES, Shop, Teller, outline};
 use crate::bank::*;
 
 /// The account covers one such purchase, as if it were the last item in stock.
@@ -30,25 +30,43 @@ async fn lose_three_purchases() -> Shop {
     shop
 }
 
-async fn assert_two_answers_suffice(keys: [&str; 2]) {
-    let shop = lose_three_purchases().await;
-    let before = requests();
-    let asking = shop.catch_up_all(&keys).await;
-    assert_eq!(shop.catch_up_all(&asking).await, [""; 0]);
-
+async fn assert_books_are_right(shop: &Shop) {
     assert_eq!(shop.timeline("rejected").await.info.status, Failed);
     assert_eq!(shop.timeline("shipped").await.info.status, Completed);
-    assert_eq!((shop.balance().await, requests()), (-1000, before));
+    assert_eq!(shop.balance().await, -1000);
+    assert_eq!(([sum("charge"), sum("refund"), sum("wire")], requests()), ([300, 200, 100], 6));
 }
 
 #[tokio::test(start_paused = true)]
 async fn rivals_for_the_last_item_catch_up_in_their_original_order() {
-    assert_two_answers_suffice(["rejected", "shipped"]).await;
+    let shop = lose_three_purchases().await;
+    let asking = shop.catch_up_all(&["rejected", "shipped"]).await;
+    assert_eq!(shop.catch_up_all(&asking).await, [""; 0]);
+    assert_books_are_right(&shop).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn rivals_for_the_last_item_catch_up_in_the_opposite_order() {
-    assert_two_answers_suffice(["shipped", "rejected"]).await;
+async fn a_saga_whose_rival_has_taken_the_last_item_for_good_is_settled_by_its_record() {
+    let shop = lose_three_purchases().await;
+    assert_eq!(shop.catch_up_all(&["shipped", "rejected"]).await, ["rejected"]);
+    assert_eq!(shop.catch_up_all(&["rejected"]).await, ["rejected"]);
+
+    let question = shop.question("rejected").await;
+    assert!(question.text.contains("has refused its call"), "{question:#?}");
+    assert_eq!(
+        outline(&question),
+        [
+            "step charge: done",
+            "call account ada: done",
+            "undo: call account ada: done",
+            "undo: step refund: done",
+            "end as failed: failed"
+        ]
+    );
+
+    shop.answer("rejected", Choice::Failed, None).await.unwrap();
+    sleep(MINUTE).await;
+    assert_books_are_right(&shop).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,4 +95,23 @@ async fn a_call_that_is_now_refused_asks_although_the_code_catches_that() {
     shop.catch_up().await;
     let question = shop.question("1").await;
     assert!(question.text.contains("has refused its call"), "{question:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_has_succeeded_without_a_change_is_sent_again() {
+    let code = saga(async |mut cx| {
+        cx.irreversible(invoke("main", Collect {})).await?;
+        cx.irreversible(bank("wire", 100)).await
+    });
+    let mut shop = Shop::open(code).await;
+    shop.system.actor::<Teller>("main").invoke(Collect {}).await.unwrap();
+    let cut = shop.moment().await;
+    FORGETS_FEES.set(true);
+    shop.job("1").run(Job).await.unwrap().unwrap();
+    shop.rewind(cut).await;
+
+    FORGETS_FEES.set(false);
+    shop.catch_up().await;
+    let (teller, _) = shop.system.actor::<Teller>("main").state().await.unwrap();
+    assert_eq!((shop.result().await, teller.fees), (Ok(100), 2));
 }

@@ -16,11 +16,17 @@ use crate::{
     archived::{ArchivedGroup, Order},
     bank::*,
 };
+use std::cell::Cell;
 use tokio::time::advance;
 use vsr_actor::actors::Archived;
 
 type Types = (Account, Teller, Run<Job>, Run<Gift>);
 type Shop = ArchivedGroup<Types>;
+
+thread_local! {
+    /// The bug of a bad deploy.
+    static FORGETS_FEES: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Starts jobs for a fee.
 #[derive(Default, Serialize, Deserialize)]
@@ -44,6 +50,11 @@ impl Teller {
     #[transaction]
     fn sell(&mut self, tx: &mut Transaction<Self>, cents: i64) -> Result<(), KeyTaken> {
         tx.try_start("1", Gift { cents })
+    }
+
+    #[message]
+    fn collect(&mut self) {
+        self.fees += u64::from(!FORGETS_FEES.get());
     }
 
     #[message]

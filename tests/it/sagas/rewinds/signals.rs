@@ -1,6 +1,6 @@
 //! Each signal counts once, whether it comes from the record, from its sender, or from both.
 
-use super::{Forward, Shop};
+use super::{Forward, Shop, Teller, order};
 use crate::bank::*;
 
 /// The saga `1` returns two signals as digits: 1 for `true`, and 2 for `false`. Any other lets the teller send one.
@@ -94,4 +94,68 @@ async fn a_later_saga_that_has_only_had_signals_is_there_again() {
     assert_eq!(shop.lost_sagas().await, [0, 1, 0]);
     shop.catch_up().await;
     assert_eq!(shop.result().await, Ok(12));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ended_record_also_waits_until_an_actor_repeats_its_signal() {
+    let mut shop = Shop::open(saga(order)).await;
+    let forward = async |shop: &Shop| {
+        shop.system.actor::<Teller>("main").invoke(Forward {}).await.unwrap();
+    };
+    let cut = shop.begin().await;
+    forward(&shop).await;
+    assert_eq!(shop.result().await, Ok(100));
+    shop.rewind(cut).await;
+
+    shop.catch_up().await;
+    let question = shop.question("1").await;
+    assert!(question.text.contains("an actor has sent it a signal"), "{question:#?}");
+
+    forward(&shop).await;
+    shop.catch_up().await;
+    assert_eq!(shop.result().await, Ok(100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_is_accepted_after_the_saga_has_caught_up_to_its_end() {
+    let mut shop = Shop::open(saga(order)).await;
+    let webhook = async |shop: &Shop, key: &str| {
+        shop.job("1").with_idempotency_key(key).signal_with_start(Job, true).await
+    };
+    let cut = shop.moment().await;
+    webhook(&shop, "first").await.unwrap();
+    assert_eq!(shop.result().await, Ok(100));
+    shop.rewind(cut).await;
+
+    shop.catch_up().await;
+    assert_eq!(shop.result().await, Ok(100));
+    webhook(&shop, "first").await.unwrap();
+    assert_eq!(webhook(&shop, "second").await, Err(Failure::WorkflowEnded.into()));
+    assert_eq!((shop.later().await.possible_loss, shop.balance().await), (None, -100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_has_had_a_signal_but_no_turn_is_there_again() {
+    for is_held in [true, false] {
+        let mut shop = Shop::open(saga(order)).await;
+        shop.job("earlier").signal_with_start(Job, false).await.unwrap();
+        sleep(MINUTE).await;
+        let cut = shop.moment().await;
+
+        if is_held {
+            shop.system.hold_effects(None).await.unwrap();
+        } else {
+            shop.deploy(saga(async |_| panic!("a bad deploy")));
+        }
+        shop.job("1").signal_with_start(Job, true).await.unwrap();
+        sleep(MINUTE).await;
+        shop.stop().await;
+        shop.deploy(saga(order));
+        shop.restore(Some(cut)).await;
+
+        assert_eq!(shop.lost_sagas().await, [0, 1, 0]);
+        shop.end_holds().await;
+        shop.answer("1", Choice::CatchUp, None).await.unwrap();
+        assert_eq!((shop.result().await, shop.balance().await), (Ok(100), -100));
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::{Gift, Sell, Shop, Teller, order, outline};
 use crate::bank::*;
+use tokio::time::advance;
 
 const BY_HAND: [Choice; 2] = [Choice::Completed, Choice::Failed];
 
@@ -16,6 +17,32 @@ async fn a_saga_that_a_caller_has_started_is_there_again_and_catches_up() {
     assert_eq!(shop.job("1").start(Job).await, Ok(false));
     shop.catch_up().await;
     assert_eq!((shop.result().await, shop.balance().await), (Ok(100), -100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_is_there_again_has_its_original_start_time() {
+    let code = saga(async |cx| {
+        let start = cx.now();
+        for hours in [0, 10, 20] {
+            cx.sleep_until(start + hours * HOUR).await?;
+            cx.independent(bank("charge", 100)).await?;
+        }
+        Ok(0)
+    });
+    let mut shop = Shop::open(code).await;
+    let cut = shop.moment().await;
+    advance(5 * HOUR).await;
+    shop.begin().await;
+    let started_at = shop.later().await.started_at;
+    shop.rewind(cut).await;
+
+    shop.catch_up().await;
+    assert_eq!(shop.later().await.started_at, started_at);
+    for (hours, charged) in [(10, 200), (9, 200), (1, 300)] {
+        advance(hours * HOUR).await;
+        sleep(MINUTE).await;
+        assert_eq!(sum("charge"), charged);
+    }
 }
 
 #[tokio::test(start_paused = true)]
