@@ -82,11 +82,17 @@ pub(super) async fn end_holds(system: &ActorSystem, stats: &Stats, is_confirmed:
     }
 
     system.end_restore_holds().await?;
+    let stats = &system.stats().await?;
 
     let steps =
         stats.last_restore.as_ref().map(|restore| answers(stats, restore)).unwrap_or_default();
     let next = if steps.is_empty() { String::new() } else { numbered(&steps) + "\n" };
-    Ok(format!("effects and sagas continue\n{next}").into())
+    let outcome = if stats.effects_held {
+        "ended the holds of the restore"
+    } else {
+        "effects and sagas continue"
+    };
+    Ok(format!("{outcome}\n{next}").into())
 }
 
 fn is_held(stats: &Stats) -> bool {
@@ -206,9 +212,11 @@ fn answers(stats: &Stats, restore: &LastRestore) -> Vec<String> {
         Its steps are not sent again, but its calls are. Run the command again while it finds sagas that can catch up.";
     let attention = "`workflows attention` lists the workflows that still need an answer, once the others have caught up.";
 
-    let steps = [(has_records(restore) && stuck > 0, catch_up), (stuck > 0, attention)];
+    let steps = [(restore.archived.is_some() && stuck > 0, catch_up), (stuck > 0, attention)];
     let steps = steps.into_iter().filter(|(applies, _)| *applies).map(|(_, step)| step.into());
-    steps.chain(held_names(stats, restore)).collect()
+    let is_held_by_operator = stats.effects_held && !stats.effects_held_after_restore;
+    let held = is_held_by_operator.then(|| "An operator has held all effects and workflows. Nothing runs before `effects resume`, which also ends the holds of single names.".into());
+    held.into_iter().chain(steps).chain(held_names(stats, restore)).collect()
 }
 
 /// Returns what an operator must do about the effects that are held by their names.
@@ -224,7 +232,9 @@ fn held_names(stats: &Stats, restore: &LastRestore) -> Option<String> {
             json::harmless(&quoted(archive))
         ),
         None if stats.has_format_8 || !stats.effects_held_after_restore => {
-            format!("An operator has held these effects, until `effects resume`: {names}.")
+            format!(
+                "An operator or an earlier restore has held these effects: {names}. Look for repeats in `effects list` before `effects resume`."
+            )
         }
         None => format!(
             "An operator has also held these effects, and `recovery continue` ends that hold too: {names}."

@@ -3,7 +3,7 @@
 //! These types are stored in bincode, since format 8 of the actors.
 
 use super::{
-    journal::{Entry, Kind, Outcome, entries},
+    journal::{Entry, Kind, Label, Outcome, entries},
     trail::{Operation, Trail},
 };
 use crate::actors::model::{ActorId, Encoded};
@@ -65,6 +65,8 @@ pub(in crate::actors) struct LostRuns {
     pub(in crate::actors) stage: Stage,
     /// Why the saga must ask again where an unfinished run's record ends.
     pub(in crate::actors) doubt: Option<String>,
+    /// An operation whose result differs from the recorded one, although a recorded step has followed that.
+    pub(in crate::actors) other_result: Option<Label>,
     /// The open calls that it has begun while catching up.
     pub(in crate::actors) calls: BTreeMap<u32, RepeatedCall>,
 }

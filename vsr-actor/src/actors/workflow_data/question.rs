@@ -97,13 +97,14 @@ pub enum Choice {
     /// A restored saga repeats what the archive has [recorded](Question::recorded) of it, and then goes on without asking.
     ///
     /// It gets the recorded signals, timeouts and outcomes of steps, so its receivers do nothing again. Its children, and
-    /// the calls that have changed an actor, run again, because the restore has taken those back too. It asks again
+    /// the calls that were not refused, run again, because the restore has taken those back too. It asks again
     /// before any operation or end that differs from the record.
     ///
     /// It also asks if an actor now refuses a call, or has yet to repeat a signal. It can then catch up again.
     ///
-    /// If the lost run was unfinished, the saga asks at the end of the record in case of doubt, as after a lost update,
-    /// another reply, or `workflows question`.
+    /// If the lost run was unfinished, the saga asks at the end of the record in case of doubt, as after a lost update
+    /// or `workflows question`. If a call before a recorded step has had another reply, such as another price, it no
+    /// longer takes [`Resume`](Self::Resume), and ends as a possible loss.
     CatchUp,
 }
 

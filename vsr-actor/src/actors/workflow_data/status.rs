@@ -75,7 +75,7 @@ pub struct WorkflowInfo {
     /// Why it may have left work half done, or that it has ended with unread signals.
     ///
     /// A saga is marked if it fails after a handler has failed instead of refusing, as by a panic, if an actor has
-    /// changed something and then refused, or if it ends without a step that a restore has lost. A failed workflow with the deprecated [undo
+    /// changed something and then refused, or if it differs from a run that a restore has lost. A failed workflow with the deprecated [undo
     /// actions](crate::actors::workflows::WorkflowContext::undo) is marked in the cases that
     /// `docs/undo-actions.md` lists.
     ///

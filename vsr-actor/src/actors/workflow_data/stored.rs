@@ -220,13 +220,21 @@ impl Safeguards {
     /// Returns the answers that a question of this saga takes.
     pub(in crate::actors) fn choices(&self, doubt: &Doubt, now: u64) -> Vec<Choice> {
         let mut choices = doubt.choices(now);
-        match self.lost.as_deref().filter(|_| doubt.kind == QuestionKind::Restored) {
-            Some(lost) if lost.can_catch_up() => choices.insert(0, Choice::CatchUp),
+        let Some(lost) = self.lost.as_deref().filter(|_| doubt.kind == QuestionKind::Restored)
+        else {
+            return choices;
+        };
+
+        if lost.can_catch_up() {
+            choices.insert(0, Choice::CatchUp);
+        }
+        if lost.stage == Stage::AwaitsStart {
             // It would run without the debit or the parent that belongs to its start.
-            Some(LostRuns { stage: Stage::AwaitsStart, .. }) => {
-                choices.retain(|choice| matches!(choice, Choice::Completed | Choice::Failed))
-            }
-            _ => {}
+            choices.retain(|choice| matches!(choice, Choice::Completed | Choice::Failed));
+        }
+        if lost.other_result.is_some() {
+            // A refund could differ from its charge, so an operator must see each further operation.
+            choices.retain(|choice| *choice != Choice::Resume);
         }
         choices
     }

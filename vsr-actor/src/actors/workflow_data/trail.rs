@@ -4,7 +4,7 @@ use super::{
     journal::{Details, Entry, Kind, Label, Outcome, entries},
     terms::Role,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(in crate::actors) struct Operation {
     pub(in crate::actors) label: Label,
@@ -37,6 +37,8 @@ pub(in crate::actors) struct Trail {
     pub(in crate::actors) outcomes: BTreeMap<u32, Outcome>,
     /// Whether each call that has its reply has changed something.
     pub(in crate::actors) has_changed: BTreeMap<u32, bool>,
+    /// The operations whose value the code has taken for a refusal.
+    refused: BTreeSet<u32>,
     pub(in crate::actors) signals: usize,
     pub(in crate::actors) updates: usize,
     pub(in crate::actors) cancellations: usize,
@@ -73,6 +75,7 @@ impl Trail {
                 Entry::Repeatable(id, is_unchanged) => {
                     _ = trail.has_changed.insert(id, !is_unchanged)
                 }
+                Entry::Refusal(id, _) => _ = trail.refused.insert(id),
                 Entry::Signal(_) | Entry::LateSignal(..) => trail.signals += 1,
                 Entry::Update(..) | Entry::UpdateDifference(..) => trail.updates += 1,
                 Entry::Cancel => trail.cancellations += 1,
@@ -82,6 +85,23 @@ impl Trail {
 
         trail.operations.sort_by_key(|operation| operation.label.id);
         trail
+    }
+
+    /// Whether an actor has refused this call, and has changed nothing.
+    pub(in crate::actors) fn is_refused_call(&self, id: u32) -> bool {
+        let has_failed = self.outcomes.get(&id).is_some_and(Result::is_err);
+        self.has_changed.get(&id) == Some(&false) && (has_failed || self.refused.contains(&id))
+    }
+
+    /// Returns an operation if a later step or child may have moved money according to its result.
+    pub(in crate::actors) fn relied_on(&self, id: u32) -> Option<&Label> {
+        let mut from_there =
+            self.operations.iter().skip_while(|operation| operation.label.id != id);
+        let label = &from_there.next()?.label;
+        let may_move_money = |later: &Operation| {
+            matches!(later.label.kind, Kind::Step | Kind::Child) && !later.is_optional
+        };
+        from_there.any(may_move_money).then_some(label)
     }
 
     /// Aligns a saga's `own` operations with this record, up to the first that differs.

@@ -78,9 +78,10 @@ impl FileLog {
         // Opening refuses a log whose record is missing, so only leftovers of a first start are removed
         // below.
         let opened = opening::open(directory.clone(), self.options());
-        if let Err(error) =
-            opened.and_then(|it| it.restored.record.map_or(Ok(()), |_| Err(in_use())))
-        {
+        // The opening may complete the first write of a replica that has never entered a group.
+        let membership =
+            opened.map(|opened| opened.restored.record.and_then(|record| record.membership));
+        if let Err(error) = membership.and_then(|found| found.map_or(Ok(()), |_| Err(in_use()))) {
             if !was_interrupted {
                 replacement.abandon();
             }

@@ -108,21 +108,23 @@ async fn open_line(
 
     let has_later_line = index + 1 < catalogs.len();
     let catalog = catalogs.swap_remove(index);
-    let cut = catalog.resolve(restore.until).map_err(|error| {
-        refused(format!("cannot restore --restore-from up to --restore-until: {error}"))
-    })?;
-    if is_before_own_log(&catalog, cut) {
+    if let Some(until) = restore.until.filter(|until| is_before_own_log(&catalog, *until)) {
         return Err(refused(format!(
-            "--restore-until is {cut}, but line {} was begun by a restore, and has no change of its own until then. So \
-             the setting is probably left from that restore, and would drop all that has happened since. Remove it to \
-             restore the line's end. To go back to that moment again, give the number of an operation from `archive list`",
+            "--restore-until is {until}, but line {} was begun by a restore, and has no change of its own until then. \
+             So the setting is probably left from that restore, and would drop all that has happened since. Remove it \
+             to restore the line's end",
             catalog.line
         )));
     }
+
+    let cut = catalog.resolve(restore.until);
+    let cut = cut.map_err(|error| {
+        refused(format!("cannot restore --restore-from up to --restore-until: {error}"))
+    })?;
     Ok(ArchivedLine { archive, location, catalog, cut, has_later_line })
 }
 
-/// The first base of a restored group has the time of the old data, so the time of that restore reaches its line too.
+/// The first base of a restored group may have the time of the old data, so the time of that restore can reach its line.
 fn is_before_own_log(catalog: &Catalog, cut: Cut) -> bool {
     /// A restore or a force skips this many op-numbers.
     const FIRST_RESTORED_OP: u64 = 1 << 40;
@@ -131,7 +133,8 @@ fn is_before_own_log(catalog: &Catalog, cut: Cut) -> bool {
     let bases = catalog.bases.iter().map(|base| base.end);
     let mut ends = bases.chain(catalog.chunks.iter().map(|chunk| chunk.end));
     let has_own_change = ends.any(|end| end.op > first.op && cut.follows(end));
-    matches!(cut, Cut::Time(_)) && first.op >= FIRST_RESTORED_OP && !has_own_change
+    let names_own_op = matches!(cut, Cut::Op(op) if op >= first.op);
+    first.op >= FIRST_RESTORED_OP && !has_own_change && !names_own_op
 }
 
 /// Lists the lines that have data, even if it cannot be restored. The one that was written last comes last.

@@ -271,12 +271,16 @@ impl Workflow {
         }
     }
 
-    /// Keeps the current run if it is a saga, and the restored group lacks something of it.
+    /// Keeps the current run if it may be a saga, and the restored group lacks something of it.
     fn close_run(&mut self) {
-        let is_lost = |run: &LostRun| {
-            run.fate != Fate::Unfinished || run.journal.len() as u64 > run.shared_bytes
-        };
-        self.earlier.extend(self.current.take().filter(|run| self.is_saga && is_lost(run)));
+        let Some(run) = self.current.take() else { return };
+        let is_lost = run.fate != Fate::Unfinished || run.journal.len() as u64 > run.shared_bytes;
+
+        // Only its first turn shows what a workflow is, but a signal can report a payment before that.
+        let may_be_saga = || Trail::of(&run.journal).operations.is_empty() && run.has_acted();
+        if is_lost && (self.is_saga || may_be_saga()) {
+            self.earlier.push(run);
+        }
     }
 }
 
@@ -304,11 +308,19 @@ fn run_of(Stored { progress, safeguards, .. }: &Stored) -> LostRun {
 /// Brings an unfinished run up to date, and returns whether it has got a signal.
 fn extend(run: &mut LostRun, stored: Stored, call: Call) -> bool {
     let sender = if call == Call::Running { Sender::Caller(None) } else { Sender::Actor };
+    // After an earlier restore, the saga may have got the signal from its record.
+    let earlier_runs = stored.safeguards.lost.iter().flat_map(|lost| &lost.runs);
+    let recorded: Vec<_> =
+        earlier_runs.flat_map(|run| &run.signals).filter(|signal| signal.is_delivered).collect();
+
     let earlier_signals = run.signals.len();
     let added = stored.journal.get(run.journal.len()..).unwrap_or_default();
     for (_, entry) in entries(added).flatten() {
         if let Entry::Signal(value) | Entry::LateSignal(_, value) = entry {
-            run.signals.push(LostSignal { value, sender: sender.clone(), is_delivered: false });
+            let original =
+                recorded.get(run.signals.len()).filter(|original| original.value == value);
+            let sender = original.map_or(&sender, |original| &original.sender).clone();
+            run.signals.push(LostSignal { value, sender, is_delivered: false });
         }
     }
 

@@ -35,7 +35,6 @@ struct Comparison {
     own: Trail,
     recorded: Trail,
     alignment: Alignment,
-    has_ended: bool,
     /// The number of the recorded signals that the restored data has too.
     shared_signals: usize,
     /// The recorded signals and cancellations so far.
@@ -49,7 +48,6 @@ impl Comparison {
         let recorded = Trail::of(&run.journal);
         Self {
             alignment: recorded.align(&own.operations),
-            has_ended: run.has_ended(),
             shared_signals: recorded.signals.saturating_sub(run.signals.len()),
             own,
             recorded,
@@ -134,20 +132,25 @@ impl JournalWriter<'_, '_> {
     fn repeat(&mut self, entry: Entry, comparison: &mut Comparison) -> ControlFlow<Pause> {
         match entry {
             Entry::Issued(label) => self.repeat_start(label.id, comparison),
-            Entry::Done(id, recorded, attempts) => {
-                let Some(id) = comparison.alignment.own_id(id) else { return Continue(()) };
+            Entry::Done(recorded_id, recorded, attempts) => {
+                let Some(id) = comparison.alignment.own_id(recorded_id) else {
+                    return Continue(());
+                };
                 let Some(own) = comparison.own.outcomes.get(&id) else {
                     return self.repeat_outcome(id, recorded, attempts);
                 };
-                if *own != recorded {
-                    self.doubt_record("a call or a child has had another result there");
+                if differ(own, &recorded)
+                    && let Some(lost) = &mut self.safeguards.lost
+                {
+                    let label = comparison.recorded.relied_on(recorded_id);
+                    lost.other_result = lost.other_result.take().or(label.cloned());
                 }
                 Continue(())
             }
             Entry::Signal(_) | Entry::LateSignal(..) => {
                 comparison.signals += 1;
                 let lost = (comparison.signals - 1).checked_sub(comparison.shared_signals);
-                lost.map_or(Continue(()), |index| self.repeat_signal(index, comparison.has_ended))
+                lost.map_or(Continue(()), |index| self.repeat_signal(index))
             }
             Entry::Cancel => {
                 comparison.cancellations += 1;
@@ -163,7 +166,7 @@ impl JournalWriter<'_, '_> {
     fn repeat_start(&mut self, recorded_id: u32, comparison: &Comparison) -> ControlFlow<Pause> {
         match comparison.alignment.own_ids.get(&recorded_id) {
             None if self.stage() != Some(Stage::PassesEnd) => return Break(Pause::Waits),
-            Some(Some(id)) if comparison.recorded.has_changed.get(&recorded_id) != Some(&false) => {
+            Some(Some(id)) if !comparison.recorded.is_refused_call(recorded_id) => {
                 self.send_held_call(*id)
             }
             _ => {}
@@ -199,13 +202,13 @@ impl JournalWriter<'_, '_> {
     }
 
     /// Unlike a new signal, it is in time for a wait that has run out since.
-    fn repeat_signal(&mut self, index: usize, has_ended: bool) -> ControlFlow<Pause> {
+    fn repeat_signal(&mut self, index: usize) -> ControlFlow<Pause> {
         let signal = self.safeguards.lost.as_mut().and_then(|lost| lost.signals().get_mut(index));
         let Some(signal) = signal.filter(|signal| !signal.is_delivered) else {
             return Continue(());
         };
-        // A saga that goes on would count it twice if the actor sends it again.
-        if signal.sender == Sender::Actor && !has_ended {
+        // The rest of what that actor did, such as a debit, is lost too.
+        if signal.sender == Sender::Actor {
             return Break(Pause::LacksSignal);
         }
 
@@ -233,6 +236,9 @@ impl JournalWriter<'_, '_> {
         }
         if let Some(reason) = self.safeguards.lost.as_ref().and_then(|lost| lost.doubt.clone()) {
             return self.leave_record(format!("it has caught up with the archive, but {reason}"));
+        }
+        if self.safeguards.lost.as_ref().is_some_and(|lost| lost.other_result.is_some()) {
+            return self.leave_record("it has caught up with the archive".into());
         }
 
         self.leave_record_behind();
@@ -291,5 +297,13 @@ fn ends_as(fate: &Fate, command: &Command) -> bool {
         (Command::End(Err(_)), Fate::Ended(_, Err(_))) => true,
         (Command::End(_), _) => false,
         _ => true,
+    }
+}
+
+/// An ended run may have kept no value to compare.
+fn differ(own: &Outcome, recorded: &Outcome) -> bool {
+    match (own, recorded) {
+        (Ok(own), Ok(recorded)) => own != recorded && !recorded.is_empty(),
+        _ => own.is_ok() != recorded.is_ok(),
     }
 }

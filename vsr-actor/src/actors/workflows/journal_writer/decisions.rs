@@ -231,7 +231,7 @@ impl JournalWriter<'_, '_> {
             }
             Command::End(outcome) => {
                 if self.safeguards.lost.is_some() {
-                    self.mark_steps_left_behind();
+                    self.mark_departures_from_record();
                 }
                 if outcome.is_err() && !self.is_saga() {
                     self.mark_half_done(decision.has_loose_step);

@@ -11,6 +11,7 @@ use crate::{
             error::DELETED,
             journal::{Entry, Outcome, entries},
             kept_end::KeptEnd,
+            lost_run::Stage,
             outline::outline,
             stored::{PendingOperation, Progress, Safeguards},
         },
@@ -224,7 +225,8 @@ impl JournalWriter<'_, '_> {
 
     pub(super) fn forget(&mut self) {
         *self.progress = Progress { wake_at: self.progress.wake_at, ..Progress::default() };
-        let lost = self.safeguards.lost.take();
+        // Dormant runs are meant for a later saga.
+        let lost = self.safeguards.lost.take().filter(|lost| lost.stage == Stage::Dormant);
         *self.safeguards =
             Safeguards { deletions: self.safeguards.deletions, lost, ..Safeguards::default() };
         self.journal.clear();

@@ -5,7 +5,7 @@ use crate::{
     actors::{
         model::{Encoded, clauses::Clause},
         workflow_data::{
-            journal::{Kind, step_key},
+            journal::{Kind, no_value, step_key},
             lost_run::{
                 LossNotice, LostRun, LostRuns, LostSignal, Origin, RecordedStep, Sender, Stage,
             },
@@ -54,8 +54,13 @@ impl JournalWriter<'_, '_> {
         let calls = earlier.as_ref().map(|lost| lost.calls.clone()).unwrap_or_default();
         let unsettled = earlier.filter(|lost| lost.stage == Stage::Unrelated || !has_caught_up);
         let runs = unsettled.into_iter().flat_map(|lost| lost.runs).chain(runs).collect();
-        self.safeguards.lost =
-            Some(Box::new(LostRuns { runs, stage: Stage::Dormant, doubt, calls }));
+        self.safeguards.lost = Some(Box::new(LostRuns {
+            runs,
+            stage: Stage::Dormant,
+            doubt,
+            other_result: None,
+            calls,
+        }));
 
         if self.progress.is_unfinished() {
             self.ask_about_lost_runs(Stage::Asks, "has gone on after the restored moment");
@@ -102,11 +107,15 @@ impl JournalWriter<'_, '_> {
         is_same.then_some(last)
     }
 
-    /// Returns the version under which a saga starts: that of its lost run, if this binary has the code for it.
-    pub(super) fn version_for(&self, input: &Encoded) -> u32 {
-        let lost = self.lost_run_with(input).map(|run| run.version);
-        lost.filter(|version| Some(*version) <= self.call.writer)
-            .unwrap_or(self.call.commit.version)
+    /// Returns the version and the time with which a saga starts. Its code must see those of a run that it repeats.
+    pub(super) fn version_and_time_for(&self, input: &Encoded) -> (u32, u64) {
+        let active = self.call.commit.version;
+        match self.lost_run_with(input).filter(|run| run.has_acted()) {
+            Some(run) if Some(run.version) <= self.call.writer => (run.version, run.started_at),
+            // This binary lacks the code of that version.
+            Some(run) => (active, run.started_at),
+            None => (active, self.now),
+        }
     }
 
     /// A repeated start gets the step keys of the lost one. A receiver must not take any other for that.
@@ -190,8 +199,20 @@ impl JournalWriter<'_, '_> {
         self.safeguards.lost.is_some() && (self.asks_about_restore() || self.is_catching_up())
     }
 
-    /// Keeps the work of a lost run in view, if an answer has let the saga end without it.
-    pub(super) fn mark_steps_left_behind(&mut self) {
+    /// Shows an operator where a saga that ends may not agree with what its lost run has told the receivers.
+    pub(super) fn mark_departures_from_record(&mut self) {
+        self.mark_steps_left_behind();
+
+        if let Some(label) =
+            self.safeguards.lost.as_ref().and_then(|lost| lost.other_result.clone())
+        {
+            self.add_possible_loss(&format!(
+                "after a restore, its `{label}` has had another result than the one on which its recorded steps were based"
+            ));
+        }
+    }
+
+    fn mark_steps_left_behind(&mut self) {
         let Some(lost) =
             self.safeguards.lost.as_ref().filter(|_| Clause::MarkStepsLeftBehind.holds())
         else {
@@ -224,9 +245,18 @@ impl JournalWriter<'_, '_> {
         }
     }
 
-    /// Forgets the lost runs once their saga has ended or is deleted. Dormant ones are meant for a later saga.
+    /// Keeps of the lost runs of an ended saga only what recognises a repeat of their signals.
     pub(super) fn close_lost_runs(&mut self) {
-        self.safeguards.lost.take_if(|lost| lost.stage != Stage::Dormant);
+        let lost = self.safeguards.lost.as_mut().filter(|lost| lost.stage != Stage::Dormant);
+        let Some(lost) = lost else { return };
+
+        if lost.signals().iter().any(|signal| matches!(signal.sender, Sender::Caller(Some(_)))) {
+            lost.stage = Stage::Past;
+            lost.calls.clear();
+            lost.runs.iter_mut().for_each(|run| run.journal = no_value());
+        } else {
+            self.safeguards.lost = None;
+        }
     }
 
     fn ask_about_lost_runs(&mut self, stage: Stage, history: &str) {

@@ -227,14 +227,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
     fn begin(&mut self, input: Encoded, input_fingerprint: u64, starter: Starter) {
         let run = self.call.random() | 1;
-        let version = self.version_for(&input);
-        *self.progress = Progress {
-            run,
-            version,
-            started_at: self.now,
-            input_fingerprint,
-            ..Progress::default()
-        };
+        let (version, started_at) = self.version_and_time_for(&input);
+        let now = mem::replace(&mut self.now, started_at);
+        *self.progress =
+            Progress { run, version, started_at, input_fingerprint, ..Progress::default() };
 
         if self.call.format.seeds_workflows() {
             // A restored group draws another run, so the seed comes from elsewhere if it can.
@@ -261,7 +257,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             self.append_uncounted(&Entry::StartOp(start_op), 0);
         }
 
-        self.feed(&Entry::Start { input, version, time: self.now });
+        self.feed(&Entry::Start { input, version, time: started_at });
+        self.now = now;
     }
 
     fn cancel(&mut self) -> bool {
@@ -388,7 +385,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     }
 
     fn append(&mut self, entry: &Entry) {
-        append(&(self.now - self.progress.started_at, entry), self.journal);
+        // While a group is being restored, a saga that stands in for a lost one has yet to start.
+        append(&(self.now.saturating_sub(self.progress.started_at), entry), self.journal);
     }
 
     /// Appends an entry of which only the application's `value_bytes` count towards the limits.

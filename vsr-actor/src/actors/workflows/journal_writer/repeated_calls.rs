@@ -1,7 +1,8 @@
 //! The calls of a saga that catches up with its lost run.
 //!
-//! The sagas of a rewind do not call their actors in the original order. So a call that has changed nothing gets its
-//! recorded reply, and one that has changed something is repeated until it does that again.
+//! The sagas of a rewind do not call their actors in the original order. So a call that was refused gets its recorded
+//! reply, and one that has changed something is repeated until it does that again. Any other is sent once, because
+//! it may have changed nothing only through the mistake that the rewind takes back.
 
 use super::{Answer, JournalWriter};
 use crate::actors::{

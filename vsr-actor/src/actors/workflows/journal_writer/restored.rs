@@ -162,7 +162,16 @@ impl JournalWriter<'_, '_> {
         self.ask_about_restore(text);
     }
 
-    fn ask_about_restore(&mut self, text: String) {
+    fn ask_about_restore(&mut self, mut text: String) {
+        if let Some(label) =
+            self.safeguards.lost.as_ref().and_then(|lost| lost.other_result.as_ref())
+        {
+            text += &format!(
+                ". Its `{label}` has had another result than in the record. If an amount follows from that, it would now \
+                 pay or refund another amount than its providers have seen: settle it by hand then"
+            );
+        }
+
         let kind = QuestionKind::Restored;
         self.ask(None, Doubt { kind, subject: None, text, error: None, retry_until: u64::MAX });
     }

@@ -143,3 +143,23 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
         .await;
     assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is not a backup")));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_restore_replaces_the_interrupted_first_write_of_a_replica_without_a_group() {
+    let scratch = Scratch::default();
+    let original = scratch.join("original");
+    add(&original, 5).await.expect("it is new");
+
+    // The file `record` is the last part of the first write.
+    let target = scratch.join("target");
+    let (transport, _arrived) = crate::InProcessNetwork::default().connect(ID, 1);
+    let joiner = ReplicaBuilder::join(ID, [ReplicaId(1)], Counter::default()).transport(transport);
+    let joiner = joiner.data_dir(&target).start().await.expect("it waits to be admitted");
+    joiner.shutdown().await.expect("it runs");
+    fs::remove_file(target.join("record")).expect("the first write was complete");
+
+    let log = FileLog::new(&target);
+    assert_eq!(log.record().expect("it can be read"), None);
+    let record = log.force_from(&original, ID, ClusterId(77), Counter::default()).await;
+    assert_eq!(record.expect("the directory has no data").cluster, ClusterId(77));
+}

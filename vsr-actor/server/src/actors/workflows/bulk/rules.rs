@@ -85,7 +85,7 @@ fn reason_against_catching_up(question: Option<&Question>) -> Option<&'static st
         Some(question) if question.choices.contains(&Choice::CatchUp) => None,
         Some(question)
             if question.kind == QuestionKind::Restored
-                && !question.choices.contains(&Choice::Resume) =>
+                && !question.choices.contains(&Choice::Retry) =>
         {
             Some("waits for its parent or its lost start, or else needs its own answer")
         }
