@@ -115,3 +115,42 @@ async fn a_call_that_has_succeeded_without_a_change_is_sent_again() {
     let (teller, _) = shop.system.actor::<Teller>("main").state().await.unwrap();
     assert_eq!((shop.result().await, teller.fees), (Ok(100), 2));
 }
+
+/// The library cannot tell whether the amount of the charge follows from the reply of the call.
+async fn book_and_charge(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    cx.undoable(book(-100), |_| book(100)).await?;
+    charge(&mut cx).await?;
+    cx.signal(HOUR).await?;
+    cx.irreversible(bank("wire", 100)).await
+}
+
+/// Rewinds to before a saga, and changes the balance with which its first call replies.
+async fn catch_up_with_another_reply(has_ended: bool) -> Shop {
+    let mut shop = Shop::open(saga(book_and_charge)).await;
+    let cut = shop.moment().await;
+    shop.begin().await;
+    if has_ended {
+        shop.approve().await.unwrap();
+    }
+
+    shop.rewind(cut).await;
+    shop.system.actor::<Account>("ada").request(400).await.unwrap();
+    shop.catch_up().await;
+    shop
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_reply_before_a_recorded_step_takes_no_resume() {
+    let shop = catch_up_with_another_reply(false).await;
+    let question = shop.question("1").await;
+    assert!(question.text.contains("`call account ada` has had another result"), "{question:#?}");
+    assert_refused(shop.answer("1", Choice::Resume, None).await, "does not take resume");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_ends_as_recorded_after_another_reply_is_a_possible_loss() {
+    let shop = catch_up_with_another_reply(true).await;
+    let info = shop.timeline("1").await.info;
+    assert_eq!(info.status, Completed);
+    assert!(info.possible_loss.is_some_and(|reason| reason.contains("`call account ada`")));
+}

@@ -154,13 +154,12 @@ async fn a_saga_whose_call_is_now_refused_asks_before_it_refunds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unfinished_saga_whose_call_has_another_reply_asks_at_the_end_of_its_record() {
+async fn another_reply_that_no_recorded_step_follows_raises_no_question() {
     let shop = lose_the_middle().await;
     shop.system.actor::<Account>("ada").request(-500).await.unwrap();
     shop.catch_up().await;
 
-    let question = shop.question("1").await;
-    assert!(question.text.contains("has had another result"), "{question:#?}");
+    assert_eq!(shop.later().await.status, Running);
     assert_eq!(shop.balance().await, -600);
 }
 

@@ -70,3 +70,48 @@ fn otherwise_the_summary_says_since_when_only_the_provider_knows() {
     assert_eq!(["shipped", "quiet"].map(|key| scene.books(key)), [SHIPPED; 2]);
     assert_eq!(shop.ok("workflows attention"), "nothing needs attention\n");
 }
+
+/// Loses a shop whose archive has all its changes, and whose effects have waited for that.
+fn lose_careful_shop(last_command: &str) -> Scene {
+    let mut scene = Scene::open(1, CAREFUL_ARCHIVE);
+    scene.order_desks(&["waiting"]);
+    scene.shop.ok(last_command);
+    scene.await_archived();
+
+    scene.lose_all_disks();
+    scene
+}
+
+#[test]
+fn servers_that_have_given_up_waiting_for_the_archive_do_not_trust_its_end() {
+    let mut scene = lose_careful_shop("workflows list");
+    scene.restore_from("archive ORDERS_ARCHIVE_BEFORE_EFFECTS=false");
+
+    assert_has(&scene.shop.ok("recovery"), "Only your providers know");
+    assert_has(&scene.refused("recovery continue"), "add --yes");
+}
+
+#[test]
+fn the_line_of_a_group_that_was_still_held_may_be_that_of_a_copy() {
+    let mut scene = lose_careful_shop("workflows list");
+    scene.restore_from("archive");
+    assert_has(&scene.shop.ok("recovery"), "knows every request");
+
+    scene.await_archived();
+    let status = scene.shop.status(0).unwrap();
+    let line = status["archive"]["line"].as_str().unwrap();
+    scene.lose_all_disks();
+
+    scene.restore_from(&format!("archive/{line}"));
+    assert_has(&scene.shop.ok("recovery"), "Only your providers know");
+}
+
+#[test]
+fn the_hold_of_an_operator_outlasts_the_recovery_and_is_named() {
+    let mut scene = lose_careful_shop("effects hold");
+    scene.restore_from("archive");
+
+    for command in ["recovery continue", "recovery"] {
+        assert_has(&scene.shop.ok(command), "An operator has held all effects");
+    }
+}

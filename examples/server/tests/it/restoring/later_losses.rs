@@ -112,6 +112,26 @@ fn a_leftover_time_is_refused_after_the_lost_line_is_forgotten() {
 }
 
 #[test]
+fn a_leftover_operation_is_refused_without_the_advice_to_restore_the_beginning() {
+    let (mut group, moment) = Group::lost();
+    let until = format!("--restore-until {}", moment.op);
+    let flags = "--archive archive --restore-from archive";
+    let (_, line) = restore_and_lose(&mut group, &format!("{flags} {until}"), EARLY_TOTAL);
+
+    refusal(&mut group, &format!("{flags}/{line} {until}"), "probably left from that restore");
+}
+
+#[test]
+fn a_later_line_that_has_a_log_but_no_base_yet_refuses_a_leftover_setting() {
+    let (mut group, moment) = Group::lost();
+    let flags = format!("--archive archive --restore-from archive/{}", moment.line);
+    let (_, line) = restore_and_lose(&mut group, &flags, LAST_TOTAL);
+    fs::remove_dir_all(group.site.directory.join("archive").join(line).join("base")).unwrap();
+
+    refusal(&mut group, &flags, "would drop");
+}
+
+#[test]
 fn a_backup_is_not_restored_again_over_the_archive_of_its_group() {
     let (mut group, _) = Group::lost();
     let flags = "--archive new --restore-from monday";

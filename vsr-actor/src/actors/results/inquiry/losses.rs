@@ -256,8 +256,7 @@ impl Workflow {
         }
         if let Some(current) = &mut self.current {
             current.fate = Fate::Deleted;
-            // The deletion of a whole type is no decision about this saga.
-            self.doubt = self.doubt.or((call == Call::Running).then_some(WAS_DELETED));
+            self.doubt = Some(WAS_DELETED);
         }
         self.close_run();
 

@@ -324,10 +324,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 self.replied(id, answer);
             }
             Control::RepliedUnchanged(Waiter { run, id }) if run == own => {
-                if !self.puts_off_call(id, answer.as_ref()) {
-                    self.note_unchanged(id);
-                    self.replied(id, answer);
-                }
+                self.replied_unchanged(id, answer)
             }
             Control::Overflow(Waiter { run, id }, outcome) if run == own => {
                 self.take_overflow(id, outcome)?

@@ -75,6 +75,13 @@ impl JournalWriter<'_, '_> {
         }
     }
 
+    pub(super) fn replied_unchanged(&mut self, id: u32, answer: Option<Answer>) {
+        if !self.puts_off_call(id, answer.as_ref()) {
+            self.note_unchanged(id);
+            self.replied(id, answer);
+        }
+    }
+
     /// Keeps an outcome that cannot be had again: in the journal, or else as a dead letter.
     pub(super) fn keep_for_good(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
         if self.takes_reply(id, &outcome) {
