@@ -279,3 +279,19 @@ async fn a_recorded_step_is_not_sent_when_its_turn_leaves_the_record() {
         shop.question("1").await.text.contains("differs from the record at or before `step wire`")
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_cancellation_on_which_the_lost_run_has_not_acted_is_not_repeated() {
+    let mut shop = Shop::open(saga(paid_in_advance)).await;
+    shop.begin().await;
+    sleep(MINUTE).await;
+    let cut = shop.moment().await;
+    shop.system.hold_effects(None).await.unwrap();
+    assert!(shop.job("1").cancel().await.unwrap());
+    shop.rewind(cut).await;
+
+    shop.catch_up().await;
+    assert!(shop.question("1").await.text.contains("had not acted on"));
+    shop.answer("1", Choice::Resume, None).await.unwrap();
+    assert_eq!((shop.approve().await, sum("refund")), (Ok(100), 0));
+}

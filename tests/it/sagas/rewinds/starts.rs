@@ -176,3 +176,16 @@ async fn several_runs_under_one_key_are_all_shown_and_cannot_catch_up() {
     shop.end_holds().await;
     assert_refused(shop.answer("1", Choice::CatchUp, None).await, "does not take catch-up");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_key_of_a_saga_that_is_deleted_while_it_asks_keeps_its_record() {
+    let mut shop = Shop::open(saga(payout)).await;
+    let cut = shop.moment().await;
+    shop.job("1").run(Job).await.unwrap().unwrap();
+    shop.rewind(cut).await;
+
+    shop.system.delete_workflow("job", "1").await.unwrap();
+    assert_eq!(shop.job("1").start(Job).await, Ok(true));
+    shop.catch_up().await;
+    assert_eq!((shop.result().await, sum("wire")), (Ok(100), 100));
+}

@@ -114,7 +114,7 @@ fn holds(stats: &Stats) -> String {
     match (stats.effects_held_after_restore, stats.sagas_held) {
         (true, _) => format!("Held: {effects}."),
         (false, true) => "Held: all sagas.".into(),
-        (false, false) => "Nothing is held because of a restore.".into(),
+        (false, false) => "The holds of all effects and all sagas have ended.".into(),
     }
 }
 
@@ -190,9 +190,12 @@ fn steps_during_hold(restore: &LastRestore) -> Vec<String> {
     let lost_calls = "Repeat the lost calls that the sagas rely on, such as deposits. The archive has their signals.";
     let lost_calls = has_records(restore).then(|| lost_calls.into());
 
-    let flag = if questions.is_some() { " --yes" } else { "" };
+    let (flag, assumption) = match questions {
+        Some(_) => (" --yes", ""),
+        None => ("", " that it has had --archive-before-effects until its end,"),
+    };
     let end = format!(
-        "`recovery continue{flag}` ends the holds. Make sure that the lost group is off, and that this is no rehearsal."
+        "`recovery continue{flag}` ends the holds. Make sure that the lost group is off,{assumption} and that this is no rehearsal."
     );
     questions.into_iter().chain(lost_calls).chain([end]).collect()
 }

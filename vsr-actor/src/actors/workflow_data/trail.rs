@@ -42,6 +42,8 @@ pub(in crate::actors) struct Trail {
     pub(in crate::actors) signals: usize,
     pub(in crate::actors) updates: usize,
     pub(in crate::actors) cancellations: usize,
+    /// Whether no operation has begun, stopped or ended since the last cancellation.
+    pub(in crate::actors) ends_with_cancellation: bool,
 }
 
 /// Pairs the operations of a restored saga with those of its lost run.
@@ -62,6 +64,13 @@ impl Trail {
         let mut next_role = None;
 
         for (_, entry) in entries(journal).flatten() {
+            if matches!(
+                entry,
+                Entry::Cancel | Entry::Issued(_) | Entry::Stopped(_) | Entry::Done(..)
+            ) {
+                trail.ends_with_cancellation = matches!(entry, Entry::Cancel);
+            }
+
             match entry {
                 Entry::Details(details) => next_details = Some(details),
                 Entry::Terms(terms) => next_role = Some(terms.role),

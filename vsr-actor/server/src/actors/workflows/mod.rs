@@ -182,7 +182,7 @@ enum Action<S: Args> {
     /// After a restore, makes a saga and its children ask, because a provider has heard from them since the backup.
     ///
     /// With filters in place of the key, it counts the sagas, asks, and makes them all ask:
-    /// `question [TYPE] --status running`. Use that if you cannot find out which sagas have gone on.
+    /// `question [TYPE] --status running --status stuck`. Use that if you cannot find out which sagas have gone on.
     Question(Addressees),
     /// Ends the hold of sagas after a restore or a force. `recovery` says what to do first.
     Release,

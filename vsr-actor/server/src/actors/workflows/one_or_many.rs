@@ -52,7 +52,7 @@ impl Addressees {
         match (self.has_filter(), &self.words(&[])[..]) {
             (false, [name, key]) => self.one(name, key, Change::Question),
             (true, [] | [_]) => Ok(self.many(self.name.as_deref(), BulkAction::Question)),
-            _ => Err(usage("question TYPE KEY", "question TYPE --status running")),
+            _ => Err(usage("question TYPE KEY", "question TYPE --status running --status stuck")),
         }
     }
 

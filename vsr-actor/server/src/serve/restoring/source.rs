@@ -112,7 +112,7 @@ async fn open_line(
         return Err(refused(format!(
             "--restore-until is {until}, but line {} was begun by a restore, and has no change of its own until then. \
              So the setting is probably left from that restore, and would drop all that has happened since. Remove it \
-             to restore the line's end",
+             to restore the line's end. To rewind further, name an earlier line, and give --archive a new path",
             catalog.line
         )));
     }

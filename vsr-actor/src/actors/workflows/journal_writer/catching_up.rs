@@ -20,6 +20,8 @@ use std::ops::ControlFlow::{self, Break, Continue};
 const HAS_STALLED: &str = "it cannot catch up, because it waits for input that the archive cannot repeat, such as an update";
 const LACKS_SIGNAL: &str = "an actor has sent it a signal in the lost group. Let the other sagas catch up, repeat any lost \
     request that has caused the signal, and answer catch-up again";
+const WAS_CANCELLED: &str = "it has caught up to a cancellation that it had not acted on in the lost group. Cancel it again \
+    unless that was a mistake, and answer resume";
 const WAS_SETTLED: &str = "it has caught up to where an operator has settled it in the lost group";
 
 /// Why a saga cannot take the next entry of its lost run.
@@ -28,6 +30,8 @@ enum Pause {
     Waits,
     /// An actor must send a signal again.
     LacksSignal,
+    /// The cancellation may be the mistake that the rewind takes back.
+    WasCancelled,
 }
 
 /// Compares a saga's journal with that of its lost run, entry by entry.
@@ -115,6 +119,7 @@ impl JournalWriter<'_, '_> {
             Break(Pause::LacksSignal) if self.is_idle() => {
                 self.pause_catching_up(LACKS_SIGNAL.into())
             }
+            Break(Pause::WasCancelled) => self.leave_record(WAS_CANCELLED.into()),
             Break(_) => {}
             Continue(()) => self.reach_end_of_record(&run, &comparison.alignment),
         }
@@ -154,9 +159,13 @@ impl JournalWriter<'_, '_> {
             }
             Entry::Cancel => {
                 comparison.cancellations += 1;
-                if comparison.cancellations > comparison.own.cancellations {
-                    self.cancel();
+                if comparison.cancellations <= comparison.own.cancellations {
+                    return Continue(());
                 }
+                if comparison.recorded.ends_with_cancellation {
+                    return Break(Pause::WasCancelled);
+                }
+                self.cancel();
                 Continue(())
             }
             _ => Continue(()),

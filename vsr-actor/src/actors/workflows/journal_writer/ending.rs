@@ -155,6 +155,7 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn delete(&mut self) {
+        self.hand_on_lost_runs();
         if self.progress.run != 0 && self.progress.end.is_none() {
             // Its parent must not take this for the end of a saga, which leaves nothing standing.
             let was_saga = take(&mut self.safeguards.declared.is_saga);

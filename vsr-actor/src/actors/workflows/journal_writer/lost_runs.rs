@@ -86,7 +86,8 @@ impl JournalWriter<'_, '_> {
             ),
             Origin::Actor => (
                 Stage::AwaitsStart,
-                "waits for you to repeat the request with which an actor started it after the restored moment".into(),
+                "waits for the request with which an actor started it after the restored moment. Repeat that only if it \
+                 leads to the same workflow key, because a saga under another key would pay again".into(),
             ),
         };
         self.ask_about_lost_runs(stage, &history);
@@ -125,6 +126,17 @@ impl JournalWriter<'_, '_> {
             None if self.safeguards.lost.is_some() => mix(usual ^ self.progress.input_fingerprint),
             None => usual,
         }
+    }
+
+    /// Leaves the runs that a deleted saga has not caught up with to the next one under its key.
+    pub(super) fn hand_on_lost_runs(&mut self) {
+        let is_unsettled = self.progress.is_unfinished() && self.safeguards.declared.may_have_run;
+        let Some(lost) = self.safeguards.lost.as_mut().filter(|_| is_unsettled) else { return };
+
+        lost.stage = Stage::Dormant;
+        lost.calls.clear();
+        lost.other_result = None;
+        lost.signals().iter_mut().for_each(|signal| signal.is_delivered = false);
     }
 
     pub(super) fn ask_if_key_is_lost(&mut self, input: &Encoded) {

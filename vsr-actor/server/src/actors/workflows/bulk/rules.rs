@@ -18,7 +18,7 @@ pub(super) const GONE: &str = "has expired or was deleted";
 pub(super) const OWN_ANSWER: &str = "needs its own answer";
 
 const CATCH_UP: &str = "Each saga repeats what the archive has recorded of it. It gets the recorded outcomes of its steps \
-    and its signals, and calls its actors again. If it then does anything else than in the lost group, it asks again.";
+    and its signals and cancellation, and calls its actors again. If it then does anything else than in the lost group, it asks again.";
 
 const QUESTION: &str = "Each saga and its children ask before they act, until you answer `resume`, `completed` or `failed`.";
 
