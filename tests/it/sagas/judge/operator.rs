@@ -133,7 +133,7 @@ async fn catch_up(system: &ActorSystem, key: &str, question: &Question) {
 
 /// Whether the saga only shows a lost run, and waits for what has started that.
 fn stands_in(question: &Question) -> bool {
-    question.kind == QuestionKind::Restored && !question.choices.contains(&Choice::Resume)
+    question.kind == QuestionKind::Restored && !question.choices.contains(&Choice::Retry)
 }
 
 /// Whether no saga is left that could start this stand-in again. Its parent may just have done so.
@@ -257,7 +257,8 @@ async fn compare_with_lost_run(system: &ActorSystem, key: &str, question: &Quest
         None => next.has_effect && !next.is_undo,
     };
     if missing.is_empty() {
-        Resumes
+        // After another reply than the recorded one, each operation needs its own answer.
+        if question.choices.contains(&Choice::Resume) { Resumes } else { Retries }
     } else if question.planned.iter().all(matches) {
         Retries
     } else if key.ends_with("undo") {
