@@ -114,7 +114,7 @@ fn holds(stats: &Stats) -> String {
     match (stats.effects_held_after_restore, stats.sagas_held) {
         (true, _) => format!("Held: {effects}."),
         (false, true) => "Held: all sagas.".into(),
-        (false, false) => "The holds of all effects and all sagas have ended.".into(),
+        (false, false) => "No restore or force holds all effects or all sagas.".into(),
     }
 }
 
@@ -218,7 +218,10 @@ fn answers(stats: &Stats, restore: &LastRestore) -> Vec<String> {
     let steps = [(restore.archived.is_some() && stuck > 0, catch_up), (stuck > 0, attention)];
     let steps = steps.into_iter().filter(|(applies, _)| *applies).map(|(_, step)| step.into());
     let is_held_by_operator = stats.effects_held && !stats.effects_held_after_restore;
-    let held = is_held_by_operator.then(|| "An operator has held all effects and workflows. Nothing runs before `effects resume`, which also ends the holds of single names.".into());
+    let held = is_held_by_operator.then(|| {
+        "An operator has held all effects and workflows. Nothing runs before `effects resume`, which also ends the holds \
+         of single names.".into()
+    });
     held.into_iter().chain(steps).chain(held_names(stats, restore)).collect()
 }
 
@@ -236,7 +239,8 @@ fn held_names(stats: &Stats, restore: &LastRestore) -> Option<String> {
         ),
         None if stats.has_format_8 || !stats.effects_held_after_restore => {
             format!(
-                "An operator or an earlier restore has held these effects: {names}. Look for repeats in `effects list` before `effects resume`."
+                "An operator or an earlier restore has held these effects: {names}. Look for repeats in `effects list` \
+                 before `effects resume`."
             )
         }
         None => format!(
