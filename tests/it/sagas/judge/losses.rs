@@ -59,6 +59,7 @@ pub(super) async fn check(system: &ActorSystem, key: &str) {
     let may_be_marked = has_cause
         || has_run_again
         || names_lost_step(&timeline)
+        || names_other_result(&timeline)
         || timeline.entries.iter().any(is_unseen_deletion);
 
     world(|world| {
@@ -76,6 +77,12 @@ fn names_lost_step(Timeline { info, entries, .. }: &Timeline) -> bool {
     let Some(loss) = &info.possible_loss else { return false };
     let is_taken = |key: &String| entries.iter().any(|entry| entry.key.as_ref() == Some(key));
     world(|world| world.records.shown.iter().any(|key| loss.contains(key) && !is_taken(key)))
+}
+
+/// Whether its mark rightly says that an operation has ended otherwise than in a lost run.
+fn names_other_result(Timeline { info, entries, .. }: &Timeline) -> bool {
+    let says_so = info.possible_loss.as_ref().is_some_and(|loss| loss.contains("another result"));
+    says_so && world(|world| entries.iter().any(|entry| world.records.contradict(&info.key, entry)))
 }
 
 /// Only a call counts, because a child passes its error on to its parent.

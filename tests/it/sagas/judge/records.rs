@@ -7,7 +7,10 @@ use super::{
 };
 use crate::archived::ArchivedGroup;
 use std::collections::BTreeSet;
-use vsr_actor::actors::{prelude::*, workflows::*};
+use vsr_actor::actors::{
+    prelude::*,
+    workflows::{saga::Choice, *},
+};
 
 /// The "little before" of the summary, in nanoseconds. It covers the rounding of times.
 pub(super) const MARGIN: u64 = 10_000_000;
@@ -21,10 +24,44 @@ pub(super) struct Records {
     answered: BTreeSet<String>,
     /// The keys of all recorded steps.
     pub(super) shown: BTreeSet<String>,
+    /// The recorded operations that have ended, each with the key of its saga.
+    results: Vec<(String, TimelineEntry)>,
     /// The work of the sagas that have completed in the archive, until an operator rules on any saga.
     pub(super) vouched: BTreeSet<String>,
     /// The requests for which the operator has asked the provider.
     pub(super) unknown: Vec<Sent>,
+}
+
+impl Records {
+    /// Whether an operation has ended otherwise than in the record of its saga.
+    pub(super) fn contradict(&self, saga: &str, own: &TimelineEntry) -> bool {
+        let mut recorded = self.results.iter().filter(|(key, _)| key == saga);
+        has_result(own) && recorded.any(|(_, entry)| differ(own, entry))
+    }
+}
+
+fn has_result(entry: &TimelineEntry) -> bool {
+    let is_work = entry.has_effect || entry.key.is_some() || entry.child.is_some();
+    is_work && entry.ended_at.is_some() || is_ruling(entry)
+}
+
+/// Whether it is an operator's answer that the saga's code can see.
+fn is_ruling(entry: &TimelineEntry) -> bool {
+    let choices = [Choice::Retry, Choice::Done, Choice::NotDone];
+    choices.iter().any(|choice| entry.to_string() == format!("answer {choice}"))
+}
+
+/// Whether the entries are of the same operation, and have different results.
+fn differ(own: &TimelineEntry, recorded: &TimelineEntry) -> bool {
+    if is_ruling(own) {
+        return is_ruling(recorded) && own.to_string() != recorded.to_string();
+    }
+
+    let is_same_operation = match (&own.key, &own.child) {
+        (None, None) => own.input == recorded.input,
+        _ => own.key == recorded.key && own.child == recorded.child,
+    };
+    is_same_operation && (own.value != recorded.value || own.has_failed != recorded.has_failed)
 }
 
 impl World {
@@ -55,7 +92,7 @@ pub(super) async fn compare(
     for Timeline { info, entries, question, .. } in timelines {
         kept.extend(entries.into_iter().filter_map(|entry| entry.key));
         for entry in question.into_iter().flat_map(|question| question.recorded) {
-            note_answer(&entry);
+            note_answer(&info.key, &entry);
             recorded.extend(entry.key);
         }
         if info.possible_loss.is_some_and(|reason| reason.contains(RAN_AGAIN)) {
@@ -81,7 +118,10 @@ pub(super) async fn compare(
     });
 }
 
-fn note_answer(entry: &TimelineEntry) {
+fn note_answer(saga: &str, entry: &TimelineEntry) {
+    if has_result(entry) {
+        world(|world| world.records.results.push((saga.into(), entry.clone())));
+    }
     if entry.value.is_some() {
         world(|world| world.records.answered.extend(entry.key.clone()));
     }
