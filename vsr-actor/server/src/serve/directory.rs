@@ -94,7 +94,7 @@ fn is_freshly_restored(membership: &Membership) -> bool {
 }
 
 fn flags_alone(own: &Peer, cluster: ClusterId) -> String {
-    if cluster == cluster_of(slice::from_ref(own)) {
+    if is_cluster_for(cluster, cluster_of(slice::from_ref(own))) {
         format!("--peer {own}")
     } else {
         format!("--peer {own} --cluster-id {}", cluster.0)
