@@ -256,6 +256,25 @@ async fn a_step_in_flight_at_the_cut_gets_its_recorded_outcome_after_its_deadlin
     assert_eq!((shop.result().await, shop.balance().await), (Ok(100), -100));
 }
 
+async fn impatient_tip(cx: Saga<Job>) -> Result<i64, Aborted> {
+    tokio::select! {
+        biased;
+        tip = cx.independent(bank("tip", 10)) => tip,
+        _ = cx.sleep(2 * SECOND) => cx.abort("too slow"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_question_shows_the_late_answer_of_a_step_that_was_stopped_before_the_cut() {
+    set("tip", Takes(10));
+    let mut shop = Shop::open(saga(impatient_tip)).await;
+    let cut = shop.begin().await;
+    assert!(shop.result().await.is_err());
+
+    shop.rewind(cut).await;
+    assert_eq!(outline(&shop.question("1").await), ["step tip: done", "end as failed: failed"]);
+}
+
 fn tip_and_wire(cents: i64) -> Effects {
     saga(move |cx| async move {
         cx.signal(HOUR).await?;

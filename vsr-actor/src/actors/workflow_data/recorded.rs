@@ -8,7 +8,7 @@ use super::{
 };
 
 impl LostRun {
-    /// Returns the operations that have begun or ended after the cut, the input since then, and the end.
+    /// Returns the operations that were open at the cut or have changed since, the input since then, and the end.
     pub(in crate::actors) fn lines(&self) -> Vec<TimelineEntry> {
         let mut reader = Reader::with_seed(self.seed);
         let read = |reader: &mut Reader, part| {
@@ -19,12 +19,18 @@ impl LostRun {
 
         let (shared, lost) = self.parts();
         read(&mut reader, shared);
-        let had_ended: Vec<_> = reader.lines.iter().map(|line| line.ended_at.is_some()).collect();
+        let at_cut = reader.lines.clone();
         read(&mut reader, lost);
+
+        // A step that was stopped or given up has ended, but may still get an outcome.
+        let is_same = |(before, after): (&TimelineEntry, &TimelineEntry)| {
+            before.ended_at.is_some() && before == after
+        };
+        let was_final: Vec<_> = at_cut.iter().zip(&reader.lines).map(is_same).collect();
         reader.add_roles();
         reader.mark_ended_waits();
 
-        let is_lost = |(index, _): &(usize, _)| had_ended.get(*index) != Some(&true);
+        let is_lost = |(index, _): &(usize, _)| was_final.get(*index) != Some(&true);
         let lines = reader.lines.into_iter().enumerate().filter(is_lost);
         lines.map(|(_, line)| line).chain(self.last_line()).collect()
     }
