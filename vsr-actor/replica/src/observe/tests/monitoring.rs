@@ -72,7 +72,7 @@ fn labels_are_those_of_the_tables() {
     let known: Vec<_> =
         metrics().filter_map(|metric| metric.label).chain(["route", "status"]).collect();
     let is_known = |label: &str| {
-        ["job", "instance", "group", "replica", "cluster", "le"].contains(&label)
+        ["job", "namespace", "instance", "group", "replica", "cluster", "le"].contains(&label)
             || known.contains(&label)
     };
     let [dashboard, alarms] = texts();
