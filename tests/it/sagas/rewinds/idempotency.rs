@@ -66,7 +66,7 @@ async fn the_keys_of_an_old_backup_outlast_the_hold_of_effects() {
     assert_keys_stay_until_a_day_after_the_hold(shop).await;
 }
 
-/// Nobody has a reason to end a hold there.
+/// An operator has no reason to end a hold there.
 #[tokio::test(start_paused = true)]
 async fn if_nothing_is_held_back_they_stay_until_a_day_after_the_restore() {
     let mut shop = Shop::open(Effects::new()).await;

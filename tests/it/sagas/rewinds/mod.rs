@@ -130,7 +130,7 @@ impl<const VERSION: u32> ArchivedGroup<Types, VERSION> {
         teller.invoke(Open { key: key.into() }).await.unwrap().is_ok()
     }
 
-    /// Like a rewind, with so many hours between the stop and the restore.
+    /// Rewinds, and waits `hours` between the stop and the restore.
     async fn rewind_after(&mut self, hours: u32, op: u64) {
         self.stop().await;
         advance(hours * HOUR).await;

@@ -165,7 +165,7 @@ fn recorded(archived: &Archived) -> Vec<String> {
     });
 
     let heading = format!(
-        "The archive goes on until {}. The changes of actors in that time are lost.",
+        "The archive ends at {}. The changes of actors between those two times are lost.",
         exact(archived.end_time)
     );
     [heading].into_iter().chain(sagas).chain(effects).collect()

@@ -94,7 +94,7 @@ pub enum Choice {
     Failed,
     /// A restored saga has caught up: its timeline has all that its receivers have done. It goes on without asking.
     Resume,
-    /// A restored saga repeats what the archive has [recorded](Question::recorded) of it, and then goes on without asking.
+    /// A restored saga repeats what the archive has [recorded](Question::recorded) of it, and then continues without asking.
     ///
     /// It gets the recorded signals, timeouts and outcomes of steps, so its receivers do nothing again. Its children, and
     /// the calls that were not refused, run again, because the restore has taken those back too. It asks again

@@ -241,7 +241,7 @@ impl Remains {
     }
 
     /// Keeps the new group from contacting the old members at their stored addresses. After a restore, those may
-    /// belong to a group that must go on.
+    /// belong to a group that is still in service.
     #[doc(hidden)]
     pub fn forget_addresses(&mut self) {
         self.membership.places.clear();

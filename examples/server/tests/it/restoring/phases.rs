@@ -116,7 +116,7 @@ impl Restore {
         });
     }
 
-    /// Starts the servers that are down, and lets the restore go on.
+    /// Starts the servers that are down, and lets the restore continue.
     pub(super) fn release(&mut self) {
         self.feed_the_rest();
         self.group.start_missing(&self.flags);

@@ -26,7 +26,7 @@ fn meaning(choice: Choice, kind: QuestionKind) -> &'static str {
             "Its timeline has all that its receivers have done. It goes on without asking."
         }
         (Choice::CatchUp, _) => {
-            "Repeats the record without its receivers, and goes on. It asks again if it leaves the record."
+            "Takes the recorded outcomes of its steps, and continues. It asks again if it differs from the record."
         }
         (Choice::Retry, _) => "Runs it again, with a new key.",
         (Choice::Done, _) => {

@@ -258,7 +258,7 @@ impl JournalWriter<'_, '_> {
         }
     }
 
-    /// Asks, and can then go on catching up.
+    /// Asks, and can continue to catch up after the answer.
     pub(super) fn pause_catching_up(&mut self, reason: String) {
         self.enter(Stage::Asks);
         self.ask_anew_about_restore(reason);

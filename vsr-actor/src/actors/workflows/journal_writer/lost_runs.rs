@@ -191,7 +191,8 @@ impl JournalWriter<'_, '_> {
         let Some(PendingOperation::Step { name, number, effect: None, .. }) = self.open(id) else {
             return false;
         };
-        let (name, number) = (name.clone(), *number);
+        let name = name.clone();
+        let number = *number;
         let runs = self.safeguards.lost.iter().flat_map(|lost| &lost.runs);
         let recorded = runs.filter(|run| run.seed == seed).find_map(|run| run.step(&name, number));
 
