@@ -72,6 +72,7 @@ const ACTOR_LAYERS: &[&str] = &[
     "inject",
     "doc_example",
     "workflows",
+    "export",
     "json",
     "test_actor",
     "effects",

@@ -40,6 +40,7 @@ pub(crate) fn expand(mut block: Block, owner: Owner) -> Result<TokenStream> {
     let name = &options.name;
     let signal = options.signal.as_ref().map_or(quote!(()), Type::to_token_stream);
     let state = options.state.iter();
+    let visit_state = options.state.is_some().then(|| visit_state(&block));
     Ok(quote! {
         #declarations
         #reads
@@ -52,11 +53,23 @@ pub(crate) fn expand(mut block: Block, owner: Owner) -> Result<TokenStream> {
 
             #defaults
             #list
+            #visit_state
             #trait_items
         }
 
         #(impl #actors::workflows::WorkflowState for #own { type State = #state; })*
     })
+}
+
+/// Lets an export show the state with its Rust type.
+fn visit_state(Block { actors, .. }: &Block) -> TokenStream {
+    let stored = local("stored");
+    let visitor = local("visitor");
+    quote! {
+        fn __visit_state(#stored: &#actors::Encoded, #visitor: &mut impl #actors::VisitValue) {
+            #actors::VisitValue::visit(#visitor, #actors::workflows::__shown_state::<Self>(#stored));
+        }
+    }
 }
 
 /// Returns the constants that keep a saga from paying twice or a wrong amount, unless the block sets them itself.

@@ -2,6 +2,7 @@
 
 use crate::{
     Program,
+    auth::Operator,
     http::FINAL,
     settings::{OptionsError, refuse_empty_variable},
     sockets,
@@ -95,7 +96,7 @@ pub enum AdminError {
 }
 
 impl AdminClient {
-    /// Sends `body` to a route, with the token from the environment, and returns the answer.
+    /// Sends `body` to a route, with the token and the user's name from the environment, and returns the answer.
     ///
     /// # Errors
     /// See [`AdminError`]. An error of the route itself is [`Refused`](AdminError::Refused).
@@ -105,14 +106,11 @@ impl AdminClient {
         path: &str,
         body: String,
     ) -> Result<String, AdminError> {
-        self.text(
-            self.address(program).await?,
-            program.admin_secret().as_deref(),
-            Method::POST,
-            path,
-            body,
-        )
-        .await
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let path = format!("{path}{separator}{}", Operator::own_query());
+
+        let address = self.address(program).await?;
+        self.text(address, program.admin_secret().as_deref(), Method::POST, &path, body).await
     }
 
     pub(crate) fn at(&self, address: String) -> Self {

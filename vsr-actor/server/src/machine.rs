@@ -3,7 +3,7 @@
 use crate::{
     Program, ServeError,
     actors::effects::EffectsTask,
-    auth::Operator,
+    auth,
     demo::Demo,
     live::journal::Journal,
     progress,
@@ -23,11 +23,35 @@ use vsr_actor::{
 };
 
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
-pub(crate) type Route = Arc<
-    dyn Fn(&App, &AnyReplica, Operator, String) -> BoxFuture<'static, Result<String, String>>
+type AnswerRoute = Arc<
+    dyn Fn(
+            &App,
+            &AnyReplica,
+            Arc<auth::Record>,
+            String,
+        ) -> BoxFuture<'static, Result<String, String>>
         + Send
         + Sync,
 >;
+
+/// The usual maximum size of the body of a POST request to the admin port.
+pub(crate) const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// A path of the admin port that answers POST requests.
+#[derive(Clone)]
+pub(crate) struct Route {
+    pub(crate) path: &'static str,
+    pub(crate) body_bytes_max: usize,
+    /// Returns `None` for a body that only reads. Without this function, each request counts as a change.
+    pub(crate) change_in: Option<fn(&str) -> Option<auth::Change>>,
+    pub(crate) answer: AnswerRoute,
+}
+
+impl Route {
+    pub(crate) fn new(path: &'static str, answer: AnswerRoute) -> Self {
+        Self { path, body_bytes_max: BODY_BYTES_MAX, change_in: None, answer }
+    }
+}
 
 /// A [`Server`](crate::Server) without the type of its state machine.
 #[derive(Clone)]
@@ -41,7 +65,7 @@ pub(crate) struct App {
     pub(crate) effects: Option<EffectsTask>,
     pub(crate) demo: Option<Demo>,
     pub(crate) gateway: Option<HostedGateway>,
-    pub(crate) routes: Vec<(&'static str, Route)>,
+    pub(crate) routes: Vec<Route>,
 }
 
 impl App {

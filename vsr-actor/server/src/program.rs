@@ -14,7 +14,8 @@ const COMMANDS: [&str; 10] = [
 ];
 
 /// The commands that only a server with actors has.
-const ACTOR_COMMANDS: [&str; 5] = ["actors", "dead-letters", "effects", "recovery", "workflows"];
+const ACTOR_COMMANDS: [&str; 6] =
+    ["actors", "dead-letters", "effects", "export", "recovery", "workflows"];
 
 /// Tells the operator what to do about effects after a restore or a force.
 pub(crate) const HELD: &str = "Effects are held after a restore or a force, because the original group may \

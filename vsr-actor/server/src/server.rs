@@ -63,7 +63,7 @@ pub struct Server<M: StateMachine> {
     pub(crate) effects: Option<EffectsTask>,
     demo: Option<Demo>,
     pub(crate) gateway: Option<HostedGateway>,
-    pub(crate) routes: Vec<(&'static str, Route)>,
+    pub(crate) routes: Vec<Route>,
     pub(crate) commands: Vec<Command>,
     pub(crate) serving: Serving,
 }
@@ -173,7 +173,8 @@ impl<M: StateMachine> Server<M> {
 
     /// Adds a route to the admin port, which [`AdminClient::call`](crate::AdminClient::call) can call.
     ///
-    /// The route answers POST requests, and is guarded like `/backup`. `answer` gets the replica and the body
+    /// The route answers POST requests, and is guarded like a change of the members: each request is logged, and the
+    /// read-only token is refused. `answer` gets the replica and the body
     /// of the request, which is text of at most 64 KiB. It has a minute, even if the caller
     /// disconnects. An error is sent with status 409. In `dev`, the replica is the primary if there is one.
     ///
@@ -188,12 +189,12 @@ impl<M: StateMachine> Server<M> {
         F: Future<Output = Result<String, String>> + Send + 'static,
     {
         let is_free =
-            !admin::is_built_in(path) && self.routes.iter().all(|(taken, _)| *taken != path);
+            !admin::is_built_in(path) && self.routes.iter().all(|taken| taken.path != path);
         assert!(
             path.starts_with('/') && is_free,
             "the route {path} must be a new path that starts with /"
         );
-        self.routes.push((
+        self.routes.push(Route::new(
             path,
             Arc::new(move |_, replica, _, body| Box::pin(answer(handle(replica).clone(), body))),
         ));

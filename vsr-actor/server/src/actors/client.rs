@@ -2,17 +2,17 @@
 
 use super::{
     json,
-    protocol::{Answer, PATH, Request},
+    protocol::{Answer, Doomed, INVALID_REQUEST, PATH, Request},
 };
 use crate::{
     AdminClient, Program,
-    auth::Operator,
     process::{self, Level},
+    program::print,
 };
 use clap::Args;
 use std::{
     error::Error,
-    io::{self, Write},
+    io::{self, IsTerminal, Write},
     process::ExitCode,
 };
 
@@ -39,7 +39,21 @@ pub(super) fn parse_key(key: &str, is_quoted: bool) -> Result<String, &'static s
 
 /// Sends the requests in order, and prints all pages of their answers.
 pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> ExitCode {
+    send_after_asking(program, client, None, requests)
+}
+
+/// Like [`send`]. At a terminal, it first counts what would be lost, and asks. Scripts rely on getting no question.
+pub(super) fn send_after_asking(
+    program: &Program,
+    client: &AdminClient,
+    doomed: Option<Doomed>,
+    requests: Vec<Request>,
+) -> ExitCode {
     process::run(program, Level::WARN, async {
+        if let Some(doomed) = doomed.filter(|_| has_terminal()) {
+            confirm_loss(program, client, doomed).await?;
+        }
+
         let mut notes = Vec::new();
         for request in requests {
             let mut page = Some(request);
@@ -66,13 +80,49 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
     })
 }
 
+async fn confirm_loss(
+    program: &Program,
+    client: &AdminClient,
+    doomed: Doomed,
+) -> Result<(), Box<dyn Error>> {
+    let counts = match ask(program, client, &Request::Count(doomed)).await {
+        Ok(answer) => answer.output,
+        // A replica of an earlier release cannot count, and must still take the command.
+        Err(error) if error.to_string().contains(INVALID_REQUEST) => {
+            "This cannot be undone.\n".into()
+        }
+        Err(error) => return Err(error),
+    };
+
+    print(&counts);
+    if counts.is_empty() { Ok(()) } else { confirm() }
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stdout().is_terminal()
+}
+
+pub(super) fn confirm() -> Result<(), Box<dyn Error>> {
+    if !has_terminal() {
+        return Err("nothing was changed, because there is no terminal on which to ask: give --yes to confirm".into());
+    }
+
+    print("Type `yes` to continue: ");
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    if answer.trim() == "yes" {
+        Ok(())
+    } else {
+        Err("nothing was changed, because the answer was not `yes`".into())
+    }
+}
+
 pub(super) async fn ask(
     program: &Program,
     client: &AdminClient,
     request: &Request,
 ) -> Result<Answer, Box<dyn Error>> {
-    let path = format!("{PATH}?{}", Operator::own_query());
-    let text = client.call(program, &path, serde_json::to_string(request)?).await?;
+    let text = client.call(program, PATH, serde_json::to_string(request)?).await?;
     serde_json::from_str(&text).map_err(|error| {
         format!("the answer is invalid ({error}): use the binary that the replica runs").into()
     })

@@ -1,14 +1,14 @@
 //! The commands `actors`, `dead-letters` and `effects`.
 
 use super::{
-    client::{Format, send, unquoted},
+    client::{Format, send, send_after_asking, unquoted},
     erase,
-    protocol::{List, Question, Request, Search},
-    send::Call,
+    protocol::{Doomed, List, Question, Request, Search},
+    send::{Call, SendFile, Types},
 };
 use crate::{AdminClient, Program};
 use clap::{Args, Subcommand};
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 use vsr_actor::actors::Position;
 
 /// Lists, finds, shows, calls or deletes the actors of a running group, or changes their limits.
@@ -59,16 +59,29 @@ enum ActorsAction {
     /// Prints one actor's answer to a query, as JSON.
     Query(Question),
     /// Sends a message to an actor as a call, and prints the reply as JSON. The first message creates the actor.
+    ///
+    /// With --from, it checks a whole file of messages, counts them, asks, and sends them in order. Each line is an
+    /// object such as {"key": "ada", "message": {"Deposit": {"cents": 5}}, "idempotency_key": "import-1"}.
+    ///
+    /// It prints each line that is refused with an `Err` or that fails, sends the others, and then exits with 1. A
+    /// repeat changes nothing twice within `idempotency_retention`, 24 hours by default.
     Send {
         /// The name of the actor's type.
         #[arg(value_name = "TYPE")]
         type_name: String,
         /// The actor's key. Put -- before a key that starts with a hyphen.
-        key: String,
+        #[arg(required_unless_present = "from")]
+        key: Option<String>,
         /// The message as JSON, such as '{"Deposit": {"cents": 5}}' or '{"Close": {}}' for a method, and '"Close"'
         /// for a unit variant.
-        #[arg(allow_negative_numbers = true)]
-        message: String,
+        #[arg(allow_negative_numbers = true, required_unless_present = "from")]
+        message: Option<String>,
+        /// A file of JSON lines, or with one JSON array; `-` reads standard input.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["key", "message", "idempotency_key", "quoted"])]
+        from: Option<PathBuf>,
+        /// Sends the file without asking.
+        #[arg(long, requires = "from")]
+        yes: bool,
         /// Makes it safe to repeat the command: the message is handled once for this key.
         #[arg(long, value_name = "KEY")]
         idempotency_key: Option<String>,
@@ -88,9 +101,11 @@ enum ActorsAction {
         #[arg(required_unless_present = "all")]
         key: Option<String>,
         /// Deletes all actors of the type, so that the next version can remove it. It is refused
-        /// while workflows of that type run.
+        /// while workflows of that type run. At a terminal, it counts them and asks.
         #[arg(long, conflicts_with_all = ["key", "quoted"])]
         all: bool,
+        #[command(flatten)]
+        consent: Consent,
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
@@ -114,6 +129,21 @@ enum ActorsAction {
     },
 }
 
+#[derive(Args)]
+#[command(about = None, long_about = None)]
+struct Consent {
+    /// Does not ask, even at a terminal.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Consent {
+    /// Returns what the operator is asked about.
+    fn unless_given(&self, doomed: Option<Doomed>) -> Option<Doomed> {
+        doomed.filter(|_| !self.yes)
+    }
+}
+
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("there is no `=`: write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
@@ -121,6 +151,7 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 
 pub(super) fn actors(
     program: &Program,
+    types: Types,
     ActorsCommand { action, client }: ActorsCommand,
 ) -> ExitCode {
     let request = match action {
@@ -134,12 +165,19 @@ pub(super) fn actors(
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Show { type_name, key }
         }
-        ActorsAction::Send { type_name, key, message, idempotency_key, quoted } => {
+        ActorsAction::Send { type_name, from: Some(file), yes, .. } => {
+            let command = SendFile { type_name: &type_name, file: &file, is_confirmed: yes };
+            return command.run(program, &client, types);
+        }
+        ActorsAction::Send { type_name, key, message, idempotency_key, quoted, .. } => {
+            let (key, message) = key.zip(message).expect("clap requires both without --from");
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Send(Call { type_name, key, message, idempotency_key })
         }
-        ActorsAction::Delete { type_name, key: None, .. } => {
-            Request::DeleteType { type_name, count: 0 }
+        ActorsAction::Delete { type_name, key: None, consent, .. } => {
+            let doomed = consent.unless_given(Some(Doomed::Actors(type_name.clone())));
+            let request = Request::DeleteType { type_name, count: 0 };
+            return send_after_asking(program, &client, doomed, vec![request]);
         }
         ActorsAction::Delete { type_name, key: Some(key), quoted, .. } => {
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
@@ -176,7 +214,14 @@ enum DeadLettersAction {
     Retry(LetterIds),
     /// Deletes dead letters permanently. Neither the sender nor the receiver is notified. One for which a workflow waits
     /// is delivered again instead.
-    Discard(LetterIds),
+    ///
+    /// With --all, at a terminal, it counts them and asks.
+    Discard {
+        #[command(flatten)]
+        letters: LetterIds,
+        #[command(flatten)]
+        consent: Consent,
+    },
 }
 
 #[derive(Args)]
@@ -198,8 +243,10 @@ pub(super) fn dead_letters(program: &Program, command: DeadLettersCommand) -> Ex
         DeadLettersAction::Retry(LetterIds { ids, all }) => {
             each(ids, all, Request::RetryDeadLetters)
         }
-        DeadLettersAction::Discard(LetterIds { ids, all }) => {
-            each(ids, all, Request::DiscardDeadLetters)
+        DeadLettersAction::Discard { letters: LetterIds { ids, all }, consent } => {
+            let doomed = consent.unless_given(all.then_some(Doomed::DeadLetters));
+            let requests = each(ids, all, Request::DiscardDeadLetters);
+            return send_after_asking(program, &command.client, doomed, requests);
         }
     };
     send(program, &command.client, requests)
@@ -259,8 +306,14 @@ enum EffectsAction {
     /// If the effect is a step, a saga treats its outcome as unknown. A plain workflow gets an
     /// error, and its earlier work stays done, unless it has the deprecated undo actions.
     ///
-    /// With --type it gives up all effects of that type, even healthy ones and those in flight.
-    Discard(EffectIds),
+    /// With --type it gives up all effects of that type, even healthy ones and those in flight. With that or
+    /// --all, at a terminal, it counts them and asks.
+    Discard {
+        #[command(flatten)]
+        effects: EffectIds,
+        #[command(flatten)]
+        consent: Consent,
+    },
     /// Removes effects without a message to their actors, such as those of a type that no longer exists. A workflow
     /// that waits for one becomes stuck.
     Delete {
@@ -308,12 +361,17 @@ pub(super) fn effects(
         EffectsAction::Retry(EffectIds { name: Some(name), .. }) => {
             vec![Request::ChangeEffects { name, discards: false, after: None, count: 0 }]
         }
-        EffectsAction::Discard(EffectIds { name: Some(name), .. }) => {
-            vec![Request::ChangeEffects { name, discards: true, after: None, count: 0 }]
-        }
         EffectsAction::Retry(EffectIds { ids, all, .. }) => each(ids, all, Request::RetryEffects),
-        EffectsAction::Discard(EffectIds { ids, all, .. }) => {
-            each(ids, all, Request::DiscardEffects)
+        EffectsAction::Discard { effects: EffectIds { ids, all, name }, consent } => {
+            let doomed =
+                consent.unless_given(ids.is_empty().then(|| Doomed::Effects(name.clone())));
+            let requests = match name {
+                Some(name) => {
+                    vec![Request::ChangeEffects { name, discards: true, after: None, count: 0 }]
+                }
+                None => each(ids, all, Request::DiscardEffects),
+            };
+            return send_after_asking(program, &client, doomed, requests);
         }
         EffectsAction::Delete { ids } => ids.into_iter().map(Request::DeleteEffect).collect(),
     };

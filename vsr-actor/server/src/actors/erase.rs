@@ -2,6 +2,7 @@
 
 use crate::{
     AdminClient, Program,
+    auth::Change,
     process::{self, Level},
     program::print,
     progress,
@@ -37,6 +38,15 @@ struct Progress {
     obstacle: Option<String>,
 }
 
+pub(super) fn change_in(body: &str) -> Option<Change> {
+    match serde_json::from_str(body) {
+        Ok(Request::Follow) => None,
+        Ok(Request::Begin) | Err(_) => {
+            Some(Change { subject: "the replicas' files", command: "actors erase".into() })
+        }
+    }
+}
+
 pub(super) async fn answer(
     program: Program,
     replica: AnyReplica,
@@ -48,11 +58,7 @@ pub(super) async fn answer(
     let read = program.actors.ok_or("this server has no actors")?;
 
     let begun = match request {
-        Request::Begin => system
-            .erase()
-            .await
-            .map(Some)
-            .inspect(|_| tracing::info!("an operator has begun an erasure")),
+        Request::Begin => system.erase().await.map(Some),
         Request::Follow => system.stats().await.map(|stats| stats.last_erasure),
     };
     let begun = begun.map_err(|error| ErrorChain(&error).to_string())?;

@@ -37,7 +37,7 @@ pub(super) fn harmless(json: &str) -> String {
 }
 
 /// Returns a key as it is, or as a JSON string if it could be misread or has to be quoted in a shell anyway.
-pub(super) fn word(text: &str) -> String {
+pub(crate) fn word(text: &str) -> String {
     let is_plain = |letter: char| !is_hidden(letter) && !letter.is_whitespace() && letter != '"';
     if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { string(text) }
 }

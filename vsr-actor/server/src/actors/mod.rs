@@ -4,7 +4,9 @@ mod client;
 mod commands;
 pub(crate) mod effects;
 mod erase;
+mod export;
 mod find;
+mod input;
 pub(crate) mod inquiry;
 mod json;
 pub(crate) mod monitor;
@@ -17,11 +19,13 @@ mod table;
 mod workflows;
 
 pub(crate) use client::write;
+pub(crate) use json::word;
 pub(crate) use table::rounded;
 
 use crate::{
     Program, Server,
     command_line::{Command, Serving},
+    machine::Route,
     progress,
     replica::handle,
     settings::{ActorSettings, Layer, NoSettings},
@@ -37,7 +41,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// Creates a server for the [actor types](vsr_actor::actors) `T`. The primary runs `effects`, and the
     /// client port serves [`ActorSystem::remote`].
     ///
-    /// The binary also gets the commands `actors`, `dead-letters`, `effects`, `recovery` and, if `T` has any, `workflows`. They use
+    /// The binary also gets the commands `actors`, `dead-letters`, `effects`, `export`, `recovery` and, if `T` has any, `workflows`. They use
     /// the [route](Self::route) `/actors`. The metrics and the live page show the actors and their pending work.
     /// A graceful shutdown first lets the attempts in flight [finish](Effects::shutdown_timeout).
     ///
@@ -63,9 +67,11 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
         server.serving = Serving::new::<ActorSettings, NoSettings>(None);
 
-        server.routes.push((
-            protocol::PATH,
-            Arc::new(|app, replica, operator, body| {
+        server.routes.push(Route {
+            path: protocol::PATH,
+            body_bytes_max: protocol::BODY_BYTES_MAX,
+            change_in: Some(protocol::change_in),
+            answer: Arc::new(|app, replica, record, body| {
                 let replica = handle::<Actors<T, VERSION>>(replica);
                 let system = ActorSystem::new(replica.client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
@@ -74,21 +80,28 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
                     names,
                     types: send::Types::of::<T>(),
                     archive_delay: delay_of_effects(replica),
+                    active_version: replica.members().now.version,
                 };
-                Box::pin(route::answer(app.program.clone(), group, operator, body))
+                Box::pin(route::answer(app.program.clone(), group, record, body))
             }),
-        ));
-        server.routes.push((
-            erase::PATH,
-            Arc::new(|app, replica, _, body| {
-                let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
-                Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
-            }),
-        ));
+        });
+        server.routes.push(Route {
+            change_in: Some(erase::change_in),
+            ..Route::new(
+                erase::PATH,
+                Arc::new(|app, replica, _, body| {
+                    let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
+                    Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
+                }),
+            )
+        });
 
         server.commands.extend(workflows::command::<T, VERSION, NoSettings>(None));
+        server.commands.push(export::command::<T, VERSION>());
         server
-            .command("actors", commands::actors)
+            .command("actors", |program, command| {
+                commands::actors(program, send::Types::of::<T>(), command)
+            })
             .command("dead-letters", commands::dead_letters)
             .command("effects", commands::effects)
             .command("recovery", recovery::command)

@@ -4,6 +4,7 @@ use super::{
     client::{ask, write},
     json,
     protocol::{Answer, Outcome, Request},
+    table::count,
 };
 use crate::{
     AdminClient, Program,
@@ -252,8 +253,4 @@ fn held_names(stats: &Stats, restore: &LastRestore) -> Option<String> {
 fn numbered(steps: &[String]) -> String {
     let lines = steps.iter().zip(1..).map(|(step, number)| format!("\n{number}. {step}"));
     format!("\nNext:{}", lines.collect::<String>())
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

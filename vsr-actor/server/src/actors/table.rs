@@ -230,6 +230,10 @@ fn excerpt<T>(Excerpt { first, total, .. }: &Excerpt<T>, show: impl Fn(&T) -> St
     json::object(&[("total", total.to_string()), ("first", json::array(first.iter().map(show)))])
 }
 
+pub(super) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
 pub(super) fn or_null(json: Option<String>) -> String {
     json.unwrap_or_else(|| "null".into())
 }
@@ -254,7 +258,11 @@ pub(super) fn time(nanoseconds: u64) -> String {
 }
 
 pub(super) fn short(text: &str) -> String {
-    match text.char_indices().nth(CELL_CHARS_MAX) {
+    at_most(text, CELL_CHARS_MAX)
+}
+
+pub(super) fn at_most(text: &str, chars: usize) -> String {
+    match text.char_indices().nth(chars) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

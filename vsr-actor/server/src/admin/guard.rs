@@ -7,6 +7,7 @@ use crate::{
         Caller, has_own_origin, is_called_by_address, is_same_origin_to_browser, looks_proxied,
     },
     program::TOKEN_VARIABLE,
+    settings::AdminTokens,
 };
 use hyper::{Request, StatusCode, header::AUTHORIZATION};
 use parking_lot::Mutex;
@@ -17,8 +18,16 @@ use tokio::time::sleep_until;
 #[derive(Debug, Default)]
 pub(super) struct Guard {
     key: Option<Credential>,
+    read_token: Option<Arc<Mutex<Password>>>,
     has_tls: bool,
     throttle: AuthThrottle,
+}
+
+/// What the sender of a request may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rights {
+    Read,
+    Change,
 }
 
 /// The secret that requests must present.
@@ -46,16 +55,18 @@ impl Guard {
         });
         Self {
             key: token.or(password),
+            read_token: options.admin_read_token.clone().map(|token| Arc::new(Mutex::new(token))),
             has_tls: options.tls.is_some(),
             throttle: AuthThrottle::default(),
         }
     }
 
-    pub(super) fn token(&self) -> Option<Arc<Mutex<Password>>> {
-        self.key.as_ref().filter(|key| key.is_token).map(|key| key.secret.clone())
+    pub(super) fn tokens(&self) -> AdminTokens {
+        let full = self.key.as_ref().filter(|key| key.is_token).map(|key| key.secret.clone());
+        AdminTokens { full, read: self.read_token.clone() }
     }
 
-    /// Describes the secret that each admitted request has presented.
+    /// Describes the secret that each admitted change has presented.
     pub(super) fn credential(&self) -> Option<&'static str> {
         let key = self.key.as_ref()?;
         Some(if key.is_token { "the admin token" } else { "the client password" })
@@ -66,7 +77,7 @@ impl Guard {
         &self,
         request: &Request<B>,
         caller: &Caller,
-    ) -> Result<(), (StatusCode, String)> {
+    ) -> Result<Rights, (StatusCode, String)> {
         let has_token = self.key.as_ref().is_some_and(|key| key.is_token);
         let is_vouched_for = has_token && is_same_origin_to_browser(request.headers());
         if !has_own_origin(request.headers()) && !is_vouched_for {
@@ -107,16 +118,21 @@ impl Guard {
         &self,
         guess: Option<&[u8]>,
         from: IpAddr,
-    ) -> Result<(), (StatusCode, String)> {
-        let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(()) };
+    ) -> Result<Rights, (StatusCode, String)> {
+        let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(Rights::Change) };
         let Some(guess) = guess else { return Err((StatusCode::UNAUTHORIZED, advice.clone())) };
-        let is_right = secret.lock().is(guess);
+
+        // If a reload has made both tokens equal, no reader may gain the right to change.
+        let is_of_reader = self.read_token.as_ref().is_some_and(|token| token.lock().is(guess));
+        let rights = if is_of_reader { Rights::Read } else { Rights::Change };
+        let is_right = secret.lock().is(guess) || is_of_reader;
+
         let Ok(turn) = self.throttle.attempt(from, b"", guess, is_right) else {
             let text = "too many wrong passwords or tokens came from this address: try again later";
             return Err((StatusCode::TOO_MANY_REQUESTS, text.into()));
         };
         sleep_until(turn).await;
-        if is_right { Ok(()) } else { Err((StatusCode::UNAUTHORIZED, advice.clone())) }
+        if is_right { Ok(rights) } else { Err((StatusCode::UNAUTHORIZED, advice.clone())) }
     }
 }
 

@@ -11,41 +11,45 @@ pub(crate) use state::{Phase, ProcessState, refusals};
 
 use crate::{
     Options,
-    auth::Operator,
+    auth::{Change, Operator, Record},
     group::Group,
     http::{
         self, BACKUP_STORED, CONFIRMED_BACKUP, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody,
         Site, TEXT, full_response, response,
     },
     live::{self, Live},
-    machine::App,
+    machine::{App, BODY_BYTES_MAX, Route},
     members::{MemberChange, MembersError, Roster},
     settings::SecretFile,
     tls::Tls,
     versions::Versions,
 };
 use activation::{activate, parse_activation};
-use guard::Guard;
+use backup_body::BackupBody;
+use guard::{Guard, Rights};
 use http_body_util::{BodyExt, Limited};
 use hyper::{
     Method, Request, Response, StatusCode,
     body::Incoming,
     header::{ALLOW, HeaderValue},
 };
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{env, future::pending, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, task::JoinSet, time::sleep};
 use vsr_actor::observe::prometheus::Metrics;
 
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// The paths that answer GET and HEAD. `dev` has only the first four.
+/// The paths that answer GET and HEAD. None changes anything.
 const PAGES: [&str; 8] =
-    ["/", "/live", "/metrics", "/members", "/healthz", "/readyz", "/status", "/backup"];
-/// The maximum size of the body of a POST request.
-const BODY_BYTES_MAX: usize = 64 << 10;
+    ["/", "/live", "/metrics", "/members", "/backup", "/healthz", "/readyz", "/status"];
+/// `dev` has only the first pages.
+const PAGES_OF_DEV: usize = 5;
 /// How long a POST request may take.
 const WORK_SECONDS_MAX: u32 = 60;
+
+const READ_ONLY: &str =
+    "the token is read-only, and this is a change: use the one in --admin-token-file";
 
 /// Returns whether a path belongs to the admin port itself.
 pub(crate) fn is_built_in(path: &str) -> bool {
@@ -115,7 +119,7 @@ impl Admin {
     pub(crate) async fn serve_until(self, listener: TcpListener, stop: impl Future<Output = ()>) {
         let mut reloads = JoinSet::new();
         for file in &self.secret_files {
-            reloads.spawn(file.clone().watch(self.guard.token()));
+            reloads.spawn(file.clone().watch(self.guard.tokens()));
         }
 
         let tls = self.tls.clone();
@@ -136,20 +140,17 @@ impl Admin {
         caller: Caller,
     ) -> Result<Response<ResponseBody>, Refusal> {
         let path = request.uri().path();
-        let pages = &PAGES[..if self.state.is_some() { PAGES.len() } else { 4 }];
-        let is_route = self.app.routes.iter().any(|(route, _)| *route == path);
-        let is_action = is_route
-            || path == "/members"
-            || path == if self.state.is_some() { BACKUP_STORED } else { "/do" };
+        let pages = &PAGES[..if self.state.is_some() { PAGES.len() } else { PAGES_OF_DEV }];
+        let is_action = self.actions().any(|action| action == path);
         // hyper omits the body of a response to HEAD.
         let allowed = match (request.method(), pages.contains(&path), is_action) {
             (&Method::GET | &Method::HEAD, true, _) => return self.page(&request, caller).await,
             (&Method::POST, _, true) => return self.post(request, caller).await,
             (_, false, false) => {
-                return Err((
-                    StatusCode::NOT_FOUND,
-                    format!("not found: use one of {}", pages.join(", ")),
-                ));
+                let pages = pages.join(", ");
+                let actions = Vec::from_iter(self.actions()).join(", ");
+                let reason = format!("not found: use one of {pages}, or POST to {actions}");
+                return Err((StatusCode::NOT_FOUND, reason));
             }
             (_, true, true) => "GET, HEAD, POST",
             (_, true, false) => "GET, HEAD",
@@ -159,6 +160,16 @@ impl Admin {
         let mut response = full_response(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
         response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
         Ok(response)
+    }
+
+    /// Returns the paths that answer POST.
+    fn actions(&self) -> impl Iterator<Item = &'static str> {
+        let own = ["/members", if self.state.is_some() { BACKUP_STORED } else { "/do" }];
+        own.into_iter().chain(self.app.routes.iter().map(|route| route.path))
+    }
+
+    fn route(&self, path: &str) -> Option<&Route> {
+        self.app.routes.iter().find(|route| route.path == path)
     }
 
     async fn page(
@@ -200,11 +211,16 @@ impl Admin {
                 body.counts_for = (request.uri() != CONFIRMED_BACKUP).then_some(state.id);
                 response(StatusCode::OK, BINARY, body)
             }
+            ("/backup", None) => {
+                let replica = self.roster()?.replica;
+                let body = BackupBody::make(&replica, &env::temp_dir(), caller.timer).await;
+                response(StatusCode::OK, BINARY, body.map_err(unavailable)?)
+            }
             _ => live::page(),
         })
     }
 
-    /// Handles the requests that change something.
+    /// Handles the guarded requests that have a body. Only these can change something.
     async fn post(
         &self,
         request: Request<Incoming>,
@@ -214,40 +230,80 @@ impl Admin {
         caller.timer.renew();
         let (head, body) = request.into_parts();
         let head = Request::from_parts(head, ());
-        // The body is read first: closing a socket with unread data would reset it, and lose a refusal.
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-        self.guard.check(&head, &caller).await?;
-        caller.admission.grant();
+        let path = head.uri().path();
+        let (rights, text) = self.admit(&head, body, &caller).await?;
 
-        let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok())
-        else {
-            return Err((
-                StatusCode::BAD_REQUEST,
-                "the body is longer than 64 KiB, or not UTF-8".into(),
-            ));
-        };
+        let change = self.change_in(path, &text);
+        if change.is_some() && rights == Rights::Read {
+            return Err((StatusCode::FORBIDDEN, READ_ONLY.into()));
+        }
 
         let operator = Operator::new(head.uri().query(), caller.address, self.guard.credential());
-        tokio::select! {
-            answer = self.act(head.uri().path(), operator, text) => answer,
+        let record = Arc::new(Record::new(operator, change));
+        let response = tokio::select! {
+            answer = self.act(path, record.clone(), text) => answer?,
             () = keep_open(&caller.timer) => {
                 let reason = format!("no result after {WORK_SECONDS_MAX} seconds, so the outcome is unknown");
-                Err((StatusCode::GATEWAY_TIMEOUT, reason))
+                return Err((StatusCode::GATEWAY_TIMEOUT, reason));
             }
+        };
+
+        if response.status().is_success() {
+            record.succeed();
+        }
+        Ok(response)
+    }
+
+    /// Checks the sender of a request, and reads its body.
+    async fn admit(
+        &self,
+        head: &Request<()>,
+        body: Incoming,
+        caller: &Caller,
+    ) -> Result<(Rights, String), Refusal> {
+        let rights = self.guard.check(head, caller).await;
+        let route = self.route(head.uri().path()).filter(|_| rights.is_ok());
+        let bytes_max = route.map_or(BODY_BYTES_MAX, |route| route.body_bytes_max);
+
+        // The body is read before any refusal: closing a socket with unread data would reset it, and lose the answer.
+        let body = Limited::new(body, bytes_max).collect().await;
+        let rights = rights?;
+        caller.admission.grant();
+
+        let text = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok());
+        let text = text.ok_or_else(|| {
+            let reason = format!("the body is longer than {} KiB, or not UTF-8", bytes_max >> 10);
+            (StatusCode::BAD_REQUEST, reason)
+        })?;
+        Ok((rights, text))
+    }
+
+    /// Returns `None` if a request only reads. Any that is not known to do so counts as a change.
+    fn change_in(&self, path: &str, body: &str) -> Option<Change> {
+        match (path, self.route(path).and_then(|route| route.change_in)) {
+            (_, Some(change_in)) => change_in(body),
+            // It completes a backup, and sets only a metric.
+            (BACKUP_STORED, None) if self.route(path).is_none() => None,
+            ("/members", None) => Some(Change {
+                subject: "the members or the version",
+                command: format!("members {}", body.chars().take(100).collect::<String>()),
+            }),
+            _ => Some(Change { subject: "the group", command: format!("POST {path}") }),
         }
     }
 
     async fn act(
         &self,
         path: &str,
-        operator: Operator,
+        record: Arc<Record>,
         text: String,
     ) -> Result<Response<ResponseBody>, Refusal> {
         if let ("/do", Some(Group::Dev(cluster))) = (path, self.live.group()) {
             return Ok(outcome(faults::inject(&cluster, text.trim()).await));
         }
-        if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
-            return Ok(outcome(route(&self.app, &self.roster()?.replica, operator, text).await));
+        if let Some(route) = self.route(path) {
+            let answer = (route.answer)(&self.app, &self.roster()?.replica, record, text).await;
+            return Ok(outcome(answer));
         }
         if let (BACKUP_STORED, Some(state)) = (path, &self.state) {
             backup_body::note_backup(state.id);

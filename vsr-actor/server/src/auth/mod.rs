@@ -2,8 +2,10 @@
 
 mod operator;
 mod password;
+mod record;
 mod throttle;
 
 pub(crate) use operator::Operator;
 pub use password::Password;
+pub(crate) use record::{Change, Record};
 pub use throttle::{AuthThrottle, Crowded};

@@ -6,6 +6,7 @@ mod part;
 use crate::{machine::Machine, progress, tls::ClientTls};
 use download::Download;
 use part::Part;
+pub(crate) use part::sync_parent;
 use std::{
     io::{self, IsTerminal as _},
     path::{Path, PathBuf},
@@ -146,6 +147,18 @@ pub(crate) async fn fetch_with(
     part.publish(to)?;
     download::confirm(address, tls, password).await;
     Ok(describe(to, &found))
+}
+
+/// Downloads the state into a scratch file. The replica does not count that as a backup.
+pub(crate) async fn fetch_copy(
+    address: &str,
+    tls: &ClientTls,
+    password: Option<&str>,
+    to: &Path,
+) -> Result<(), BackupError> {
+    let file =
+        File::create(to).await.map_err(|source| BackupError::File { path: to.into(), source })?;
+    save(Download::start(address, tls, password).await?, file, to).await
 }
 
 /// Returns whether a backup goes to standard output, a pipe or a device, and not to a file.

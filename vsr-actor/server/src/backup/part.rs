@@ -58,7 +58,7 @@ impl Drop for Part {
     }
 }
 
-fn sync_parent(file: &Path) -> io::Result<()> {
+pub(crate) fn sync_parent(file: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     let parent = Path::new(".").join(file.parent().unwrap_or(file));
     match fs::File::open(parent).and_then(|directory| directory.sync_all()) {

@@ -1,4 +1,4 @@
-//! The part of `restore` that reads an archive.
+//! The part of `restore` and `export` that reads an archive.
 
 use super::OfflineError;
 use crate::{
@@ -6,24 +6,39 @@ use crate::{
     machine::App,
     settings::{OptionsError, restore_memory_budget},
 };
-use std::{error::Error, fmt, path::Path};
+use std::{
+    error::Error,
+    fmt,
+    path::{Path, PathBuf},
+};
 use vsr_actor::{
     ErrorChain, FileLog, ReplicaError, ReplicaId,
     archive::{Catalog, Cut, Provenance, Restore},
     vsr_core::{ClusterId, Record},
 };
 
+/// An export often runs beside a replica, so it does not take the budget of one.
+const UNPACKING_MEMORY_BYTES: u64 = 64 << 20;
+
 /// The flags of `restore` that only an archive has.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 #[command(about = None, long_about = None)]
 pub(crate) struct ArchiveRestore {
-    /// The last operation to restore from an archive: its number, or a time with a zone, such as
-    /// 2027-01-04T14:02:00Z. Default: the end of the archive.
-    #[arg(long, value_name = "TIME|OP", value_parser = parse_cut)]
-    until: Option<Cut>,
+    #[command(flatten)]
+    moment: ArchiveMoment,
     /// Leaves out the record of what has followed, so that tests can compare the result with a backup.
     #[arg(long, hide = true)]
     exactly: bool,
+}
+
+/// The flags that choose one operation in an archive.
+#[derive(Clone, Debug, Default, PartialEq, clap::Args)]
+#[command(about = None, long_about = None)]
+pub(crate) struct ArchiveMoment {
+    /// The last operation to take from an archive: its number, or a time with a zone, such as
+    /// 2027-01-04T14:02:00Z. Default: the end of the archive.
+    #[arg(long, value_name = "TIME|OP", value_parser = parse_cut)]
+    until: Option<Cut>,
     #[command(flatten)]
     line: LineChoice,
     #[command(flatten)]
@@ -48,12 +63,44 @@ impl ArchiveRestore {
     }
 
     pub(super) async fn prepare(self, app: &App, from: &Path) -> Result<Prepared, OfflineError> {
+        self.moment.prepare(app, from, self.exactly).await
+    }
+}
+
+impl ArchiveMoment {
+    pub(crate) fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
+
+    /// Writes the state at this moment into the new directory `scratch`, and returns a file that can be read like a
+    /// backup. Its operation is that of a group which is founded on the state.
+    pub(crate) async fn unpack(
+        self,
+        app: &App,
+        from: &Path,
+        scratch: &Path,
+    ) -> Result<PathBuf, OfflineError> {
+        let prepared = self.prepare(app, from, true).await?;
+        let log = FileLog::new(scratch);
+
+        let mut app = app.clone();
+        app.config.actor_memory_bytes = UNPACKING_MEMORY_BYTES;
+        prepared.run(&app, &log, ReplicaId(0), &|original| original).await?;
+        Ok(log.first_snapshot().map_err(ReplicaError::from)?)
+    }
+
+    async fn prepare(
+        self,
+        app: &App,
+        from: &Path,
+        is_exact: bool,
+    ) -> Result<Prepared, OfflineError> {
         let source_flags = self.source.flags();
         let opened = self.source.open(Some(from.into()), &app.program).await.map_err(offline)?;
         let catalog = opened.catalog(self.line).await.map_err(offline)?;
         let cut = catalog.resolve(self.until).map_err(|error| offline(error.into()))?;
         let has_later_line = opened.has_line_after(&catalog).await.map_err(offline)?;
-        Ok(Prepared { opened, catalog, cut, is_exact: self.exactly, has_later_line, source_flags })
+        Ok(Prepared { opened, catalog, cut, is_exact, has_later_line, source_flags })
     }
 }
 

@@ -7,7 +7,7 @@ mod restore;
 mod survivors;
 
 pub(crate) use force::ForceFlags;
-pub(crate) use from_archive::ArchiveRestore;
+pub(crate) use from_archive::{ArchiveMoment, ArchiveRestore};
 pub use inspect::inspect;
 pub(crate) use restore::restore;
 

@@ -31,7 +31,7 @@ pub use loading::refuse_empty_variable;
 pub use options::Options;
 pub use peers::{Peer, PeerError};
 pub(crate) use peers::{cluster_of, is_cluster_for, random_cluster_for};
-pub(crate) use secret_file::SecretFile;
+pub(crate) use secret_file::{AdminTokens, SecretFile};
 pub use secrets::{parse_password, read_password};
 pub(crate) use upgrades::{
     ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn, restore_memory_budget,

@@ -56,6 +56,7 @@ pub struct Options {
     pub admin_password: Option<Password>,
     /// How replicas authenticate each other.
     pub peer_security: Option<PeerSecurity>,
+    pub(crate) admin_read_token: Option<Password>,
     pub(crate) secret_files: Vec<SecretFile>,
     pub(crate) archive: Option<ArchiveOptions>,
     pub(crate) restore: Option<RestoreOptions>,
@@ -68,6 +69,7 @@ impl Settings {
         let secret_files = SecretFile::all_of(&self);
         let admin_token =
             self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
+        let admin_read_token = secrets::read_token(&self, admin_token.as_ref())?;
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
         let client_security = secrets::of_clients(&self)?;
         let id = match (self.id, self.id_from_hostname) {
@@ -141,6 +143,7 @@ impl Settings {
             config,
             tls,
             admin_token,
+            admin_read_token,
             admin_password: None,
             peer_security,
             secret_files,

@@ -12,8 +12,16 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     AdminToken,
+    ReadToken,
     Peers,
     Clients,
+}
+
+/// The tokens that an admin port accepts now.
+#[derive(Clone)]
+pub(crate) struct AdminTokens {
+    pub(crate) full: Option<Arc<Mutex<Password>>>,
+    pub(crate) read: Option<Arc<Mutex<Password>>>,
 }
 
 #[derive(Clone)]
@@ -32,6 +40,7 @@ impl SecretFile {
         };
         let files = [
             (Kind::AdminToken, &flags.admin_token_file),
+            (Kind::ReadToken, &flags.admin_read_token_file),
             (Kind::Peers, &flags.peer_secret_file),
             (Kind::Clients, &flags.client_secret_file),
         ];
@@ -39,7 +48,7 @@ impl SecretFile {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn watch(self, admin_token: Option<Arc<Mutex<Password>>>) {
+    pub(crate) async fn watch(self, tokens: AdminTokens) {
         let path = self.path.display().to_string();
         let report = |reloaded: Reloaded| {
             if reloaded.is_renewed {
@@ -51,29 +60,30 @@ impl SecretFile {
         };
 
         let file = Arc::new(Mutex::new(self));
-        let reload = move || file.lock().reload(admin_token.as_deref());
+        let reload = move || file.lock().reload(&tokens);
         keep_reloading(INTERVAL, reload, report).await;
     }
 
-    fn reload(&mut self, admin_token: Option<&Mutex<Password>>) -> Result<bool, String> {
+    fn reload(&mut self, tokens: &AdminTokens) -> Result<bool, String> {
         let content = fs::read(&self.path).map_err(|error| error.to_string())?;
         if content.trim_ascii() == self.in_use.trim_ascii() {
             return Ok(false);
         }
 
         // Both ends of a connection must change a shared secret at once.
-        match (self.kind, admin_token) {
-            (Kind::Peers, _) => Err("to change it, stop all replicas and then start them".into()),
-            (Kind::Clients, _) => {
-                Err("to change it, restart the replicas and their clients".into())
+        let token = match self.kind {
+            Kind::Peers => return Err("to change it, stop all replicas and then start them".into()),
+            Kind::Clients => {
+                return Err("to change it, restart the replicas and their clients".into());
             }
-            (Kind::AdminToken, None) => Ok(false),
-            (Kind::AdminToken, Some(token)) => {
-                *token.lock() = parse_password(&content)?;
-                self.in_use = content;
-                Ok(true)
-            }
-        }
+            Kind::AdminToken => &tokens.full,
+            Kind::ReadToken => &tokens.read,
+        };
+        let Some(token) = token else { return Ok(false) };
+
+        *token.lock() = parse_password(&content)?;
+        self.in_use = content;
+        Ok(true)
     }
 }
 

@@ -9,7 +9,7 @@ const ONE_ENTRY: u8 = 0x81;
 type Names = &'static [&'static str];
 
 /// Returns `None` unless `M` is an enum with serde's default tags.
-pub(super) fn variant_of<M: DeserializeOwned>(message: &[u8]) -> Option<&'static str> {
+pub(in crate::actors) fn variant_of<M: DeserializeOwned>(message: &[u8]) -> Option<&'static str> {
     let mut variants: Names = &[];
     _ = caught(|| M::deserialize(VariantNames(&mut variants)).map(drop));
 

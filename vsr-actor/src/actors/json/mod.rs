@@ -16,9 +16,13 @@ mod schemas;
 mod trials;
 mod variants;
 
-use super::model::{
-    Actor, Encoded,
-    value::{decode, encode, encoded_checked},
+use super::{
+    handler::variant::variant_of,
+    model::{
+        Actor, ActorId, Encoded,
+        value::{decode, encode, encoded_checked},
+    },
+    wire::operation::encode_call,
 };
 use crate::util::caught;
 use contents::Contents;
@@ -59,6 +63,39 @@ pub fn read<B: DeserializeOwned, M: Serialize + DeserializeOwned>(
 /// Those of [`read`].
 pub fn value<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, String> {
     read::<T, T>(text, None, true, identity).map(|(value, _)| value)
+}
+
+/// What a file of messages needs to know about one of them before it is sent.
+#[derive(Debug)]
+pub struct CheckedCall {
+    /// The name of its method or variant, if it has one.
+    pub method: Option<&'static str>,
+    /// Its size, as `message_bytes_max` counts it.
+    pub bytes: u64,
+    /// The version that it needs.
+    pub version: u32,
+}
+
+/// Checks an operator's message with its keys, as far as that needs no group.
+///
+/// # Errors
+/// Why it would be refused.
+pub fn check_call<A: Actor>(
+    key: &str,
+    idempotency_key: &str,
+    text: &str,
+) -> Result<CheckedCall, String> {
+    let message = caught(|| value::<A::Message>(text)).and_then(identity);
+    let message = message.map_err(|reason| format!("the message is invalid: {reason}"))?;
+    let (_, bytes) =
+        encode_call::<A>(ActorId::of::<A>(key), Some(&idempotency_key.into()), &message)
+            .map_err(|failure| failure.to_string())?;
+
+    Ok(CheckedCall {
+        method: variant_of::<A::Message>(&bytes),
+        bytes: bytes.len() as u64,
+        version: A::introduced_in(&message).max(A::SINCE),
+    })
 }
 
 /// Like [`value`], for the update with this name. Returns `None` if `A` does not declare it.

@@ -16,6 +16,9 @@ use vsr_replica::internal::stream_backup;
 
 type VisitWorkflow<'a> = &'a mut dyn FnMut(&ActorId, &Encoded);
 
+#[cfg(feature = "json")]
+type Records<'a> = &'a mut dyn Iterator<Item = Result<(ActorId, Encoded), Failed>>;
+
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Checks a backup as [`Backup::load`] does, without keeping its actors. Returns it with the
     /// [digest](crate::Snapshot::digest) of its state. `progress` gets the bytes that are done, and their total.
@@ -55,8 +58,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         tries_migration: bool,
         visit: VisitWorkflow<'_>,
     ) -> Result<(), Failed> {
-        let mut start = Vec::new();
-        from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
+        let start = read_start(from)?;
         let from = &mut start.chain(from);
         if start != Stream::MAGIC {
             // Its replica had all of it in memory too.
@@ -79,6 +81,36 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         )
     }
 
+    /// Passes the state of a backup and all its actors to `visit`, without a check that this binary can decode them.
+    #[cfg(feature = "json")]
+    pub(in crate::actors) fn visit_records(
+        file: &Path,
+        progress: &mut dyn FnMut(u64, u64),
+        visit: &mut dyn FnMut(&State, Records<'_>) -> Result<(), Failed>,
+    ) -> Result<Backup, ReplicaError> {
+        stream_backup::<Self>(file, progress, &mut |from| {
+            let start = read_start(from)?;
+            let from = &mut start.chain(from);
+            if start == Stream::MAGIC {
+                let stream = Stream::read(from)?;
+                let head = State::read(&mut &stream.head[..])?;
+                return visit(&head, &mut State::actors_in(stream));
+            }
+
+            // Its replica had all of it in memory too.
+            let mut state = State::read(from)?;
+            state.finish_restore()?;
+            let tables = state.store.types.iter();
+            let mut records = tables.flat_map(|(type_name, actors)| {
+                actors.iter().map(move |(key, slot)| {
+                    let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
+                    Ok((actor, slot.record.clone()))
+                })
+            });
+            visit(&state, &mut records)
+        })
+    }
+
     /// # Panics
     /// If the actors are on a disk that fails.
     pub(in crate::actors) fn visit_workflows(&self, visit: VisitWorkflow<'_>) {
@@ -91,4 +123,11 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             }
         }
     }
+}
+
+/// Reads the bytes that tell a stream of records from a plain snapshot.
+fn read_start(from: &mut dyn Read) -> std::io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
+    Ok(start)
 }

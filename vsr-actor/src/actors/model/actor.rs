@@ -1,7 +1,10 @@
 //! The traits that an application implements.
 
-use super::{MigrationRules, error::Failure};
-use crate::actors::handler::{context::ActorContext, declared::Reads};
+use super::{Encoded, MigrationRules, error::Failure};
+use crate::{
+    PayloadError,
+    actors::handler::{context::ActorContext, declared::Reads},
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, ops::RangeInclusive};
@@ -134,6 +137,25 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     fn visit_reply_type(_message: &Self::Message, visitor: &mut impl VisitReply) {
         visitor.visit::<Self::Reply>();
     }
+
+    /// Decodes a value of a workflow, if its Rust type is known.
+    #[doc(hidden)]
+    fn __visit_workflow_value(_: WorkflowValue, _stored: &Encoded, _: &mut impl VisitValue) {}
+}
+
+/// The values of a workflow that have a type of the application.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum WorkflowValue {
+    Input,
+    State,
+    Output,
+}
+
+/// Code that takes a decoded value of any type.
+#[doc(hidden)]
+pub trait VisitValue {
+    fn visit(&mut self, value: Result<impl Serialize, PayloadError>);
 }
 
 /// Code that needs the Rust type of the reply to one message, such as the server's for JSON.

@@ -46,15 +46,20 @@ pub(in crate::actors) fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
     journal
 }
 
+/// Whether an outline is known to have all entries of its journal.
+pub(in crate::actors) fn is_whole(outline: &[(u64, Entry)], has_seed: bool) -> bool {
+    match outline.first() {
+        None => false,
+        Some((_, Entry::Seed(_))) => true,
+        Some(_) => !has_seed && outline.len() <= KEPT_ENTRIES,
+    }
+}
+
 /// Returns the entries of an outline up to the first that has lost its value, and without the end. `None` if entries
 /// may be missing at its beginning.
 pub(in crate::actors) fn replayable(outline: &[u8], has_seed: bool) -> Option<Vec<u8>> {
     let entries: Vec<_> = entries(outline).collect::<Result<_, _>>().ok()?;
-    let is_whole = match entries.first()? {
-        (_, Entry::Seed(_)) => true,
-        _ => !has_seed && entries.len() <= KEPT_ENTRIES,
-    };
-    if !is_whole {
+    if !is_whole(&entries, has_seed) {
         return None;
     }
 

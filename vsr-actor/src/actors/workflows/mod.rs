@@ -113,6 +113,8 @@ pub use pending::Pending;
 pub use registration::{WorkflowCode, WorkflowList};
 pub use run::Run;
 pub use starting::KeyTaken;
+#[doc(hidden)]
+pub use state::shown as __shown_state;
 pub use state::{WorkflowState, WorkflowUpdate};
 pub use test_workflow::TestWorkflow;
 
@@ -122,7 +124,10 @@ pub(super) use replay::Code;
 pub(super) use runner::{MissingCode, Replays, WorkflowFunction};
 pub(super) use state::DeclaredUpdate;
 
-use super::{handler::declared::Reads, model::MigrationRules};
+use super::{
+    handler::declared::Reads,
+    model::{Encoded, MigrationRules, actor::VisitValue},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -210,4 +215,8 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     fn reads() -> Reads<Run<Self>> {
         Reads::new()
     }
+
+    /// Decodes the state. Only the attribute knows whether there is a [`WorkflowState`].
+    #[doc(hidden)]
+    fn __visit_state(_stored: &Encoded, _: &mut impl VisitValue) {}
 }

@@ -15,7 +15,7 @@ use crate::actors::{
     },
     model::{
         Actor, Encoded, Failure, MigrationRules, Publish,
-        actor::Compare,
+        actor::{Compare, VisitValue, WorkflowValue},
         losses::decode_received,
         value::{decode, encoded_checked},
         workflow::{Retention, WorkflowStatus},
@@ -275,6 +275,20 @@ impl<W: Workflow> Actor for Run<W> {
 
     fn reads() -> Reads<Self> {
         W::reads().index::<NeedsOperator<W>>()
+    }
+
+    fn __visit_workflow_value(
+        which: WorkflowValue,
+        stored: &Encoded,
+        visitor: &mut impl VisitValue,
+    ) {
+        match which {
+            WorkflowValue::Input => visitor.visit(decode_received::<W>(stored, W::MIGRATION)),
+            WorkflowValue::State => W::__visit_state(stored, visitor),
+            WorkflowValue::Output => {
+                visitor.visit(decode_received::<W::Output>(stored, W::MIGRATION))
+            }
+        }
     }
 }
 

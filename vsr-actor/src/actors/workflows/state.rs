@@ -144,7 +144,7 @@ impl StoredState {
 }
 
 /// Decodes a state for a reader.
-pub(super) fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate::PayloadError> {
+pub fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate::PayloadError> {
     if value.is_empty() { Ok(W::State::default()) } else { decode_received(value, W::MIGRATION) }
 }
 

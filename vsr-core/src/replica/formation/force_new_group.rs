@@ -321,6 +321,13 @@ impl Remains {
         }
     }
 
+    /// Returns the last operation of the data from which a group was [founded](Self::found), given its first snapshot's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn op_before_founding(first: OpNumber) -> OpNumber {
+        OpNumber(first.0.saturating_sub(OPS_LEFT_OUT))
+    }
+
     /// Returns the first write of an empty storage, which makes the replica of `config` a group of one.
     /// `state` is the state after the last [run](Self::next_run).
     ///

@@ -4,12 +4,17 @@ use super::{
     FileLog, Inspection,
     files::{Directory, failed_at},
     lock,
-    names::{ACTOR_RECORDS, TYPES},
+    names::{ACTOR_RECORDS, TYPES, is_snapshot},
     opening,
     replacement::{self, Replacement},
 };
 use crate::{ReplicaError, StorageError, codec::Description, storage::types_file};
-use std::{ops::ControlFlow, path::Path, sync::Arc};
+use std::{
+    fs,
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use vsr_core::{Record, Restored};
 
 impl FileLog {
@@ -101,6 +106,19 @@ impl FileLog {
             return copy.described(copy.inspect()?);
         }
         Self::inspect_snapshot(from, scratch)
+    }
+
+    /// For `vsr-server`: returns the only snapshot of a group that was just created. It can be read like a backup.
+    #[doc(hidden)]
+    pub fn first_snapshot(&self) -> Result<PathBuf, StorageError> {
+        let failed = |error| failed_at(&self.directory.display(), "read", error);
+        for entry in fs::read_dir(&self.directory).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            if is_snapshot(&entry.file_name().to_string_lossy()) {
+                return Ok(entry.path());
+            }
+        }
+        Err(StorageError::new(format!("{} has no snapshot", self.directory.display())))
     }
 
     /// Returns the records of actors that belong to a replica's directory, or to a snapshot file in one.

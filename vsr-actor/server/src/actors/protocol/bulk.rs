@@ -25,6 +25,8 @@ pub(crate) enum BulkAction {
     Question,
     Cancel,
     Signal { value: String, idempotency_key: String },
+    Retry,
+    Resolve { note: String },
 }
 
 /// One workflow as it was counted.

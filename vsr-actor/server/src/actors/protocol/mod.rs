@@ -1,10 +1,13 @@
 //! The requests and answers of the admin route `/actors`.
 
 pub(super) mod bulk;
+mod changes;
 pub(super) mod filter;
 mod find;
+pub(super) mod send;
 pub(super) mod workflows;
 
+pub(super) use changes::change_in;
 pub(super) use find::{Question, Search};
 
 use super::{json, send::Call};
@@ -13,6 +16,12 @@ use std::error::Error;
 use vsr_actor::actors::{Position, Stats};
 
 pub(super) const PATH: &str = "/actors";
+
+/// How the replicas of all releases refuse a request that they do not know.
+pub(super) const INVALID_REQUEST: &str = "the request is invalid";
+
+/// A batch of `actors send --from` fits, also if its last line is the longest and each of its characters is escaped.
+pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// In a change, an id of `None` means all.
 #[derive(Debug, Serialize, Deserialize)]
@@ -45,6 +54,17 @@ pub(super) enum Request {
         count: u64,
     },
     Send(Call),
+    /// Returns the [terms](send::Terms) for a file of messages.
+    SendTerms {
+        type_name: String,
+    },
+    /// Returns the [fate](send::Fate) of each line.
+    SendBatch {
+        type_name: String,
+        lines: Vec<send::Line>,
+    },
+    /// Counts by type what a command would destroy.
+    Count(Doomed),
     DeleteActor {
         type_name: String,
         key: String,
@@ -68,17 +88,15 @@ pub(super) enum Request {
     },
 }
 
-impl Request {
-    /// Describes a request for the log, unless it only reads or carries a message.
-    pub(super) fn audit(&self) -> Option<String> {
-        let is_logged = match self {
-            Self::Workflows(request) => request.is_logged(),
-            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) | Self::Recovery => false,
-            Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_) => false,
-            _ => true,
-        };
-        if is_logged { serde_json::to_string(self).ok() } else { None }
-    }
+/// What a command selects to destroy.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Doomed {
+    /// All of this type.
+    Actors(String),
+    DeadLetters,
+    /// All with this name, or else those that `--all` takes.
+    Effects(Option<String>),
 }
 
 /// One page of a list.

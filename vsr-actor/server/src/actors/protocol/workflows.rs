@@ -2,7 +2,7 @@
 //! release refuses unknown fields.
 
 use super::{
-    bulk::{BulkAction, BulkChange, Target},
+    bulk::{BulkChange, Target},
     filter::Filter,
 };
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,11 @@ pub(crate) enum Request {
         change: BulkChange,
         after: Option<Place>,
     },
+    /// Like `Select`, among these keys.
+    SelectKeys {
+        change: BulkChange,
+        keys: Vec<String>,
+    },
     ChangeBatch {
         change: BulkChange,
         targets: Vec<Target>,
@@ -126,22 +131,10 @@ impl Request {
             | Self::Recent { name, .. }
             | Self::ResolveAll { name, .. }
             | Self::RetryAll { name, .. } => Some(name),
-            Self::Select { change, .. } | Self::ChangeBatch { change, .. } => Some(&change.name),
+            Self::Select { change, .. }
+            | Self::SelectKeys { change, .. }
+            | Self::ChangeBatch { change, .. } => Some(&change.name),
             Self::Signal(message) | Self::Update { message, .. } => Some(&message.name),
-        }
-    }
-
-    /// Signals and updates are not logged, because they and their replies are the application's data.
-    pub(super) fn is_logged(&self) -> bool {
-        match self {
-            Self::ChangeBatch { change, .. } => !matches!(change.action, BulkAction::Signal { .. }),
-            _ => matches!(
-                self,
-                Self::Change { .. }
-                    | Self::RetryAll { .. }
-                    | Self::ResolveAll { .. }
-                    | Self::Release
-            ),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Carries out an operator's changes to effects.
 
-use super::{Group, changed, total};
+use super::{Group, add_all, backlog, changed, total};
 use crate::actors::{
     json,
     monitor::{held, held_effects, held_sagas},
     protocol::{Answer, Outcome, Request},
     workflows,
 };
+use crate::auth::Record;
 use std::collections::BTreeSet;
 use tokio::task::JoinSet;
 use vsr_actor::actors::{ActorError, ActorSystem, EffectStatus, PendingEffect, Position, Stats};
@@ -62,30 +63,56 @@ pub(super) async fn resume_type(group: &Group, stats: &Stats, name: String) -> O
     Ok(output.to_owned().into())
 }
 
-pub(super) async fn retry(system: &ActorSystem, stats: &Stats, id: Option<Position>) -> Outcome {
+pub(super) async fn retry(
+    system: &ActorSystem,
+    stats: &Stats,
+    record: &Record,
+    id: Option<Position>,
+) -> Outcome {
+    add_owners(record, &backlog::effects(system, stats, id, backlog::is_failed).await?);
     let count = system.retry_effects(id).await?;
     let output = changed("queued", "effect", id, count, NOT_FAILED)?;
     Ok(Answer { output, note: held(stats), next: None })
 }
 
-pub(super) async fn discard(system: &ActorSystem, stats: &Stats, id: Option<Position>) -> Outcome {
-    // Find the affected workflows first, because the discard removes their steps from the list.
-    let workflow_note = workflows::discards::before_discard(system, stats, id).await?;
+pub(super) async fn discard(
+    system: &ActorSystem,
+    stats: &Stats,
+    record: &Record,
+    id: Option<Position>,
+) -> Outcome {
+    // Find the effects first, because the discard removes them from the list.
+    let is_chosen = |effect: &_| backlog::is_discarded_with_all(stats, effect);
+    let chosen = backlog::effects(system, stats, id, is_chosen).await?;
+    add_owners(record, &chosen);
+
+    let workflow_note = workflows::discards::note(stats, &chosen);
     let count = system.discard_effects(id).await?;
 
     let output = changed("discarded", "effect", id, count, NOT_PENDING)?;
     Ok(Answer { output, note: joined(workflow_note, held(stats)), next: None })
 }
 
-pub(super) async fn delete(system: &ActorSystem, id: Position) -> Outcome {
+pub(super) async fn delete(
+    system: &ActorSystem,
+    stats: &Stats,
+    record: &Record,
+    id: Position,
+) -> Outcome {
+    add_owners(record, &backlog::effects(system, stats, Some(id), |_| false).await?);
     let count = u64::from(system.delete_effect(id).await?);
     Ok(changed("deleted", "effect", Some(id), count, NOT_PENDING)?.into())
+}
+
+fn add_owners(record: &Record, effects: &[PendingEffect]) {
+    add_all(record, effects.iter().map(|effect| &effect.actor));
 }
 
 /// Answers [`Request::ChangeEffects`].
 pub(super) async fn change_type(
     group: &Group,
     stats: &Stats,
+    record: &Record,
     name: String,
     discards: bool,
     after: Option<(Position, Position)>,
@@ -98,7 +125,8 @@ pub(super) async fn change_type(
     // A busy group always has another page, so the command ends at the position at which it began.
     let head = after.map_or(stats.position, |(_, head)| head);
     let page =
-        change_page(&group.system, &name, discards, after.map(|(last, _)| last), head).await?;
+        change_page(&group.system, record, &name, discards, after.map(|(last, _)| last), head)
+            .await?;
     let count = count + page.changed.len() as u64;
 
     // A discard cannot be undone, so the operator needs to know what it has hit.
@@ -138,6 +166,7 @@ struct ChangedPage {
 /// Changes the effects of one type on the page behind `after`, up to `head`.
 async fn change_page(
     system: &ActorSystem,
+    record: &Record,
     name: &str,
     discards: bool,
     after: Option<Position>,
@@ -151,6 +180,7 @@ async fn change_page(
     let mut changes = JoinSet::new();
     for effect in &page {
         if effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head {
+            add_all(record, [&effect.actor]);
             changes.spawn(change_one(system.clone(), effect.id, discards));
         }
     }

@@ -1,5 +1,6 @@
 //! The admin route behind the actor commands. Requests travel as JSON in the body, so any key is safe.
 
+mod backlog;
 mod effects;
 mod limits;
 mod lists;
@@ -7,15 +8,16 @@ mod lists;
 use super::{
     effects::check_name,
     find, json,
-    protocol::{Answer, Outcome, Request, check_type},
+    protocol::{Answer, INVALID_REQUEST, Outcome, Request, check_type, send::Terms},
     recovery,
-    send::{Call, Types},
+    send::{self, Call, Types},
     table, workflows,
 };
-use crate::{Program, auth::Operator};
+use crate::{Program, auth::Record};
+use std::sync::Arc;
 use vsr_actor::{
     ErrorChain,
-    actors::{ActorSystem, Stats},
+    actors::{ActorId, ActorSystem, Stats},
 };
 
 const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id, and \
@@ -29,6 +31,7 @@ pub(super) struct Group {
     pub(super) types: Types,
     /// How far behind the archive is, if effects wait for it.
     pub(super) archive_delay: Option<std::time::Duration>,
+    pub(super) active_version: u32,
 }
 
 impl Group {
@@ -43,51 +46,36 @@ impl Group {
 pub(super) async fn answer(
     program: Program,
     group: Group,
-    operator: Operator,
+    record: Arc<Record>,
     body: String,
 ) -> Result<String, String> {
     let request: Request = serde_json::from_str(&body).map_err(|error| {
-        format!(
-            "the request is invalid ({error}): use the commands of the binary that the replica runs"
-        )
+        format!("{INVALID_REQUEST} ({error}): use the commands of the binary that the replica runs")
     })?;
 
-    let audit = request.audit();
-    let subject = match request {
-        Request::Workflows(_) => "workflows",
-        Request::Continue { .. } => "the holds after a restore",
-        Request::DeleteActor { .. } | Request::DeleteType { .. } | Request::EndPauses => "actors",
-        _ => "effects or dead letters",
-    };
+    if let Some((type_name, key)) = request.actor() {
+        record.add(type_name, key);
+    }
+    let mut answer =
+        execute(&group, &record, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
 
-    let mut answer = execute(&group, &operator, request)
-        .await
-        .map_err(|error| ErrorChain(&*error).to_string())?;
-
-    // A change of several pages is logged once, with the total on its last page.
-    if let Some(command) = audit
-        && answer.next.is_none()
-    {
-        tracing::info!(
-            command,
-            outcome = answer.output.lines().take_while(|line| !line.is_empty()).last(),
-            operator = operator.to_string(),
-            "an operator has changed {subject}"
-        );
+    // A change of several pages may pass over many that have nothing for it.
+    if answer.next.is_some() {
+        record.skip_if_empty();
     }
 
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
 }
 
-async fn execute(group: &Group, operator: &Operator, request: Request) -> Outcome {
+async fn execute(group: &Group, record: &Record, request: Request) -> Outcome {
     let system = &group.system;
     let stats = &system.stats().await?;
 
     match request {
         Request::List { list, json } => lists::page(group, stats, list, json).await,
         Request::Workflows(request) => {
-            workflows::route::answer(system, group.types, stats, operator, request).await
+            workflows::route::answer(system, group.types, stats, record, request).await
         }
 
         Request::Recovery => Ok(recovery::summary(stats).into()),
@@ -100,18 +88,31 @@ async fn execute(group: &Group, operator: &Operator, request: Request) -> Outcom
         Request::Query(question) => Ok(find::query(system, stats, question).await?.into()),
         Request::Show { type_name, key } => Ok(show(system, stats, &type_name, &key).await?.into()),
         Request::Send(call) => send(group, stats, &call).await,
+        Request::SendTerms { type_name } => {
+            record.skip_if_empty();
+            terms(group, stats, &type_name)
+        }
+        Request::SendBatch { type_name, lines } => {
+            record.skip_if_empty();
+            send::batch::send(system, group.types, record, type_name, lines).await
+        }
+
+        Request::Count(doomed) => backlog::describe(system, stats, doomed).await,
         Request::DeleteActor { type_name, key } => delete_actor(system, &type_name, &key).await,
         Request::DeleteType { type_name, count } => {
+            record.add_whole_type(&type_name);
             delete_page(system, stats, type_name, count).await
         }
         Request::EndPauses => Ok(format!("ended pauses: {}\n", system.end_pauses().await?).into()),
         Request::Limits(changes) => limits::change(system, stats, &changes).await,
 
         Request::RetryDeadLetters(id) => {
+            add_all(record, &backlog::receivers(system, stats, id).await?);
             let count = system.retry_dead_letters(id).await?;
             Ok(changed("queued", "dead letter", id, count, NO_LETTER)?.into())
         }
         Request::DiscardDeadLetters(id) => {
+            add_all(record, &backlog::receivers(system, stats, id).await?);
             let count = system.discard_dead_letters(id).await?;
             Ok(changed("discarded", "dead letter", id, count, NO_LETTER)?.into())
         }
@@ -120,13 +121,29 @@ async fn execute(group: &Group, operator: &Operator, request: Request) -> Outcom
         Request::HoldEffects(Some(name)) => effects::hold_type(group, stats, &name).await,
         Request::ResumeEffects => effects::resume_all(system, stats).await,
         Request::ResumeEffectType(name) => effects::resume_type(group, stats, name).await,
-        Request::RetryEffects(id) => effects::retry(system, stats, id).await,
-        Request::DiscardEffects(id) => effects::discard(system, stats, id).await,
-        Request::DeleteEffect(id) => effects::delete(system, id).await,
+        Request::RetryEffects(id) => effects::retry(system, stats, record, id).await,
+        Request::DiscardEffects(id) => effects::discard(system, stats, record, id).await,
+        Request::DeleteEffect(id) => effects::delete(system, stats, record, id).await,
         Request::ChangeEffects { name, discards, after, count } => {
-            effects::change_type(group, stats, name, discards, after, count).await
+            effects::change_type(group, stats, record, name, discards, after, count).await
         }
     }
+}
+
+fn add_all<'a>(record: &Record, actors: impl IntoIterator<Item = &'a ActorId>) {
+    for actor in actors {
+        record.add(actor.type_name(), actor.key());
+    }
+}
+
+fn terms(group: &Group, stats: &Stats, type_name: &str) -> Outcome {
+    check_type(stats, type_name)?;
+    let terms = Terms {
+        message_bytes_max: stats.limits.message_bytes_max,
+        idempotency_retention: stats.limits.idempotency_retention,
+        active_version: group.active_version,
+    };
+    Ok(serde_json::to_string(&terms)?.into())
 }
 
 async fn send(group: &Group, stats: &Stats, call: &Call) -> Outcome {
@@ -211,6 +228,5 @@ fn changed(
 }
 
 fn total(verb: &str, noun: &str, count: u64) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{verb} {count} {noun}{plural}\n")
+    format!("{verb} {}\n", table::count(count, noun))
 }

@@ -13,7 +13,7 @@ use crate::actors::{
     },
     send::{Call, Sending, Types, failed},
 };
-use crate::auth::Operator;
+use crate::auth::Record;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::{
@@ -40,7 +40,7 @@ const NOT_UNDO_FAILED: &str = "only a workflow that is undo-failed, is stuck whi
 
 pub(super) async fn change(
     system: &ActorSystem,
-    operator: &Operator,
+    record: &Record,
     name: &str,
     key: &str,
     change: Change,
@@ -53,9 +53,9 @@ pub(super) async fn change(
             }
             ("requested the cancellation of", cancellation_note(&before).map(Into::into))
         }
-        Change::Question => return questions::raise(system, name, key).await,
+        Change::Question => return questions::raise(system, record, name, key).await,
         Change::Answer(reply) => {
-            let answer = answer_of(reply)?.with_author(operator.to_string());
+            let answer = answer_of(reply)?.with_author(record.operator.to_string());
             system.answer_saga(name, key, answer).await?;
             ("answered the question of", Some(next_status(system, name, key).await))
         }
@@ -185,6 +185,7 @@ async fn status_after_turn(system: &ActorSystem, name: &str, key: &str) -> Outco
 /// Answers [`Request::RetryAll`].
 pub(super) async fn retry_page(
     system: &ActorSystem,
+    record: &Record,
     name: String,
     after: Option<String>,
     mut count: usize,
@@ -202,6 +203,7 @@ pub(super) async fn retry_page(
                 json::word(&info.key)
             );
         } else if needs_operator(&info) {
+            record.add(&name, &info.key);
             let system = system.clone();
             let name = name.clone();
             retries.spawn(async move { system.retry_workflow(&name, &info.key).await });

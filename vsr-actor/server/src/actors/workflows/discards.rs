@@ -2,33 +2,9 @@
 
 use crate::actors::table;
 use std::collections::{BTreeMap, BTreeSet};
-use vsr_actor::actors::{ActorError, ActorSystem, EffectStatus, PendingEffect, Position, Stats};
+use vsr_actor::actors::{PendingEffect, Stats};
 
 const NAMES_MAX: usize = 20;
-
-/// Returns the [note] for the discard of one effect, or of all that are failed or held after a restore.
-pub(in crate::actors) async fn before_discard(
-    system: &ActorSystem,
-    stats: &Stats,
-    id: Option<Position>,
-) -> Result<Option<String>, ActorError> {
-    let is_chosen = |effect: &PendingEffect| match id {
-        Some(id) => effect.id == id,
-        None => {
-            stats.effects_held_after_restore || matches!(effect.status, EffectStatus::Failed(_))
-        }
-    };
-
-    let mut chosen = Vec::new();
-    let mut after = id.map(Position::previous);
-    while !stats.workflows.is_empty() && after < Some(id.unwrap_or(stats.position)) {
-        let page = system.effects(after).await?;
-        let Some(last) = page.last() else { break };
-        after = Some(last.id);
-        chosen.extend(page.into_iter().filter(is_chosen));
-    }
-    Ok(note(stats, &chosen))
-}
 
 /// Names the workflows whose steps are among these effects, and says what they do next.
 pub(in crate::actors) fn note(stats: &Stats, discarded: &[PendingEffect]) -> Option<String> {

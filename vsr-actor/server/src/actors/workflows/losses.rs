@@ -5,12 +5,14 @@ use crate::actors::{
     json,
     protocol::{Answer, Outcome, Request as ActorRequest, workflows::Request},
 };
+use crate::auth::Record;
 use tokio::task::JoinSet;
 use vsr_actor::actors::ActorSystem;
 
 /// Answers [`Request::ResolveAll`].
 pub(super) async fn resolve_page(
     system: &ActorSystem,
+    record: &Record,
     name: String,
     note: String,
     after: Option<String>,
@@ -25,6 +27,7 @@ pub(super) async fn resolve_page(
         let Some(reason) = &info.possible_loss else { continue };
         output += &format!("{}: {}\n", json::word(&info.key), json::harmless(reason));
 
+        record.add(&name, &info.key);
         let system = system.clone();
         let name = name.clone();
         let note = note.clone();

@@ -19,6 +19,7 @@ use super::{
     client::{Format, send, unquoted},
     protocol::{
         Request as ActorRequest,
+        bulk::BulkAction,
         filter::Filter,
         workflows::{Change, Message, Request},
     },
@@ -30,7 +31,7 @@ use crate::{
     settings::Layer,
 };
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
-use one_or_many::{Addressees, AnswerArguments, OneOrMany, SignalArguments};
+use one_or_many::{Addressees, AnswerArguments, Listed, OneOrMany, SignalArguments};
 use std::{
     io::{self, IsTerminal},
     path::PathBuf,
@@ -44,7 +45,7 @@ use vsr_actor::actors::{Actor, ActorTypes, VisitActor};
 ///
 /// With filters, `answer`, `cancel`, `question` and `signal` change only the workflows that they have counted.
 /// Each is checked again just before its change, and is skipped if it no longer matches the
-/// filters.
+/// filters. --keys-from works like a filter, and also limits `retry` and `resolve` to part of what --all takes.
 #[derive(Args)]
 struct WorkflowsCommand<S: Args> {
     #[command(subcommand)]
@@ -127,14 +128,16 @@ enum Action<S: Args> {
         #[arg(value_name = "TYPE")]
         name: String,
         /// The workflow's key. Put -- before a key that starts with a hyphen.
-        #[arg(required_unless_present = "all")]
+        #[arg(required_unless_present_any = ["all", "keys_from"], conflicts_with = "keys_from")]
         key: Option<String>,
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
         /// Selects all workflows of the type that are stuck, or whose undo action has failed, unless they need a decision.
-        #[arg(long, conflicts_with = "key")]
+        #[arg(long, conflicts_with_all = ["key", "keys_from"])]
         all: bool,
+        #[command(flatten)]
+        listed: Listed,
     },
     /// Ends a workflow whose undo has failed or is stuck, or clears a possible loss, after you have
     /// done the rest by hand.
@@ -145,14 +148,16 @@ enum Action<S: Args> {
         #[arg(value_name = "TYPE")]
         name: String,
         /// The workflow's key. Put -- before a key that starts with a hyphen.
-        #[arg(required_unless_present = "all")]
+        #[arg(required_unless_present_any = ["all", "keys_from"], conflicts_with = "keys_from")]
         key: Option<String>,
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
         /// Clears all possible losses of the type, and prints each with its reason. It ends no workflow.
-        #[arg(long, conflicts_with = "key")]
+        #[arg(long, conflicts_with_all = ["key", "keys_from"])]
         all: bool,
+        #[command(flatten)]
+        listed: Listed,
         /// What you have done. The timeline keeps it.
         #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
         note: String,
@@ -329,6 +334,15 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
         Action::Question(addressees) => return change(program, &client, addressees.question()),
         Action::Release => Some(Request::Release),
         Action::Delete(workflow) => workflow.change(Change::Delete),
+        Action::Resolve { name, listed, note, .. } if listed.keys_from.is_some() => {
+            let command =
+                listed.command(Some(&name), Filter::default(), BulkAction::Resolve { note });
+            return change(program, &client, Ok(command));
+        }
+        Action::Retry { name, listed, .. } if listed.keys_from.is_some() => {
+            let command = listed.command(Some(&name), Filter::default(), BulkAction::Retry);
+            return change(program, &client, Ok(command));
+        }
         Action::Resolve { name, key: Some(key), quoted, note, .. } => {
             One { name, key, quoted }.change(Change::Resolve { note })
         }

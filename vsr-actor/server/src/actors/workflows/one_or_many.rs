@@ -1,4 +1,4 @@
-//! The arguments of `answer`, `cancel`, `question` and `signal`, which take either a key or filters.
+//! The arguments of `answer`, `cancel`, `question` and `signal`, which take either a key, or filters and `--keys-from`.
 //!
 //! Filters replace the arguments in the middle, which clap cannot express. So all positional arguments are optional
 //! here, and get their meaning from their number.
@@ -13,6 +13,7 @@ use crate::actors::{
     },
 };
 use clap::Args;
+use std::path::PathBuf;
 use vsr_actor::actors::workflows::saga::Choice;
 
 pub(super) enum OneOrMany {
@@ -34,9 +35,37 @@ pub(super) struct Addressees {
     quoted: bool,
     #[command(flatten)]
     filter: Filter,
-    /// Changes the workflows that the filters select without asking.
+    #[command(flatten)]
+    listed: Listed,
+}
+
+#[derive(Args)]
+#[command(about = None, long_about = None)]
+pub(super) struct Listed {
+    /// Selects the workflows in this file, such as the result of a query; `-` reads standard input. Each line is a
+    /// key, or a JSON object with `key` and optionally `type`.
+    #[arg(long, value_name = "FILE")]
+    pub(super) keys_from: Option<PathBuf>,
+    /// Changes the selected workflows without asking.
     #[arg(long)]
     yes: bool,
+}
+
+impl Listed {
+    pub(super) fn command(
+        &self,
+        name: Option<&str>,
+        filter: Filter,
+        action: BulkAction,
+    ) -> OneOrMany {
+        OneOrMany::Many(BulkCommand {
+            name: name.map(Into::into),
+            filter,
+            keys_from: self.keys_from.clone(),
+            action,
+            is_confirmed: self.yes,
+        })
+    }
 }
 
 impl Addressees {
@@ -56,9 +85,9 @@ impl Addressees {
         }
     }
 
-    /// A key that a script has left empty must not select all workflows, so a bulk change needs a filter.
+    /// A key that a script has left empty must not select all workflows, so a bulk change needs a filter or a file.
     fn has_filter(&self) -> bool {
-        self.filter != Filter::default()
+        self.filter != Filter::default() || self.listed.keys_from.is_some()
     }
 
     /// Returns the positional arguments that were given.
@@ -72,12 +101,7 @@ impl Addressees {
     }
 
     fn many(&self, name: Option<&str>, action: BulkAction) -> OneOrMany {
-        OneOrMany::Many(BulkCommand {
-            name: name.map(Into::into),
-            filter: self.filter.clone(),
-            action,
-            is_confirmed: self.yes,
-        })
+        self.listed.command(name, self.filter.clone(), action)
     }
 }
 
@@ -187,6 +211,6 @@ impl SignalArguments {
 
 fn usage(for_one: &str, for_many: &str) -> String {
     format!(
-        "give either a key, as in `workflows {for_one}`, or filters, as in `workflows {for_many}`"
+        "give either a key, as in `workflows {for_one}`, or filters, as in `workflows {for_many}`. --keys-from counts as a filter"
     )
 }

@@ -6,14 +6,14 @@ use crate::actors::{
     protocol::{Outcome, workflows::Request},
     send::Types,
 };
-use crate::auth::Operator;
+use crate::auth::Record;
 use vsr_actor::actors::{ActorSystem, Stats};
 
 pub(in crate::actors) async fn answer(
     system: &ActorSystem,
     types: Types,
     stats: &Stats,
-    operator: &Operator,
+    record: &Record,
     request: Request,
 ) -> Outcome {
     if let Some(name) = request.type_name() {
@@ -33,18 +33,21 @@ pub(in crate::actors) async fn answer(
             Ok(output.into())
         }
         Request::Change { name, key, change } => {
-            changes::change(system, operator, &name, &key, change).await
+            changes::change(system, record, &name, &key, change).await
         }
         Request::RetryAll { name, after, count } => {
-            changes::retry_page(system, name, after, count).await
+            changes::retry_page(system, record, name, after, count).await
         }
         Request::ResolveAll { name, note, after, count } => {
-            losses::resolve_page(system, name, note, after, count).await
+            losses::resolve_page(system, record, name, note, after, count).await
         }
         Request::Recent { name, filter, after } => recent::page(system, name, filter, after).await,
         Request::Select { change, after } => bulk::select(system, types, change, after).await,
+        Request::SelectKeys { change, keys } => {
+            bulk::select_keys(system, types, change, keys).await
+        }
         Request::ChangeBatch { change, targets } => {
-            bulk::apply(system, types, operator, change, targets).await
+            bulk::apply(system, types, record, change, targets).await
         }
         Request::Release => questions::release(system, stats).await,
         Request::Signal(message) => changes::signal(system, types, message).await,

@@ -4,7 +4,7 @@
 //! accepts only one cancellation.
 
 use super::{
-    rules::{ENDED, GONE},
+    rules::{ENDED, GONE, NO_LOSS},
     selecting::BATCH_MAX,
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
         table::time,
         workflows::changes::prepare_signal,
     },
-    auth::Operator,
+    auth::Record,
 };
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -37,6 +37,8 @@ use vsr_actor::{
 enum Miss {
     Skipped(&'static str),
     Failed(String),
+    /// It may have been changed.
+    Unknown(String),
 }
 
 impl From<ActorError> for Miss {
@@ -46,7 +48,7 @@ impl From<ActorError> for Miss {
             ActorError::Failed(Failure::NoWorkflow) => Self::Skipped(GONE),
             ActorError::Failed(Failure::WorkflowEnded) => Self::Skipped(ENDED),
             _ if error.outcome() == vsr_actor::Outcome::NotExecuted => Self::Failed(text),
-            _ => Self::Failed(format!("may have been changed: {text}")),
+            _ => Self::Unknown(format!("may have been changed: {text}")),
         }
     }
 }
@@ -55,7 +57,7 @@ impl From<SendError> for Miss {
     fn from(error: SendError) -> Self {
         match error {
             SendError::Call(error) => error.into(),
-            SendError::Reply(_) => Self::Failed(error.to_string()),
+            SendError::Reply(_) => Self::Unknown(error.to_string()),
         }
     }
 }
@@ -70,7 +72,7 @@ struct Batch {
 pub(in crate::actors::workflows) async fn apply(
     system: &ActorSystem,
     types: Types,
-    operator: &Operator,
+    record: &Record,
     change: BulkChange,
     targets: Vec<Target>,
 ) -> Outcome {
@@ -81,22 +83,33 @@ pub(in crate::actors::workflows) async fn apply(
         .into());
     }
 
-    let batch =
-        Arc::new(Batch { system: system.clone(), types, author: operator.to_string(), change });
+    let batch = Arc::new(Batch {
+        system: system.clone(),
+        types,
+        author: record.operator.to_string(),
+        change,
+    });
     let mut changes = JoinSet::new();
+    record.skip_if_empty();
     for target in targets {
+        record.add(&batch.change.name, &target.key);
         let batch = batch.clone();
         changes.spawn(async move { (batch.apply_to(&target).await, target.key) });
     }
 
     let mut report = BatchReport::default();
     for (result, key) in changes.join_all().await {
+        if let Err(Miss::Skipped(_) | Miss::Failed(_)) = result {
+            record.remove(&batch.change.name, &key);
+        }
         match result {
             Ok(()) => report.done += 1,
             Err(Miss::Skipped(reason)) => {
                 report.skipped.entry(reason.into()).or_default().push(key)
             }
-            Err(Miss::Failed(error)) => report.failed.entry(error).or_default().push(key),
+            Err(Miss::Failed(error) | Miss::Unknown(error)) => {
+                report.failed.entry(error).or_default().push(key)
+            }
         }
     }
     Ok(serde_json::to_string(&report)?.into())
@@ -115,6 +128,15 @@ impl Batch {
             }
             BulkAction::Question => self.question(&target.key).await,
             BulkAction::Cancel => self.cancel(&target.key).await,
+            BulkAction::Retry => {
+                let is_retried = self.system.retry_workflow(&self.change.name, &target.key).await?;
+                is_retried.then_some(()).ok_or(Miss::Skipped(ENDED))
+            }
+            BulkAction::Resolve { note } => {
+                let name = &self.change.name;
+                let is_resolved = self.system.resolve_workflow(name, &target.key, note).await?;
+                is_resolved.then_some(()).ok_or(Miss::Skipped(NO_LOSS))
+            }
             BulkAction::Signal { .. } if target.signal_wait != timeline.signal_wait => {
                 Err(Miss::Skipped("waits for another signal by now"))
             }

@@ -1,10 +1,14 @@
 //! The operator's side of a change to many workflows: counts them, asks, sends the batches, and reports.
 
-use super::rules::OWN_ANSWER;
+use super::{
+    keys,
+    rules::{MISSING, OWN_ANSWER},
+    selecting::BATCH_MAX,
+};
 use crate::{
     AdminClient, Program,
     actors::{
-        client::ask,
+        client::{ask, confirm},
         json,
         protocol::{
             Request as ActorRequest,
@@ -21,7 +25,7 @@ use crate::{
 use std::{
     collections::BTreeMap,
     error::Error,
-    io::{self, IsTerminal},
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
@@ -31,12 +35,17 @@ const EXAMPLES_MAX: usize = 5;
 const ALL_SKIPPED: &str = "no saga continues, because none of those that ask can take this answer. `workflows attention` \
     lists them, and `workflows show TYPE KEY` prints the answers that each takes";
 
+const ALL_MISSING: &str = "no workflow has any of these keys: check the type, and that the file has one key on \
+    each line, or JSON objects with the field `key`";
+
 const REPEAT: &str = "A repeat changes no workflow twice, and selects those that match by then";
 
 pub(in crate::actors::workflows) struct BulkCommand {
     /// `None` selects all types.
     pub(in crate::actors::workflows) name: Option<String>,
     pub(in crate::actors::workflows) filter: Filter,
+    /// A file with the keys to which the change is limited.
+    pub(in crate::actors::workflows) keys_from: Option<PathBuf>,
     pub(in crate::actors::workflows) action: BulkAction,
     pub(in crate::actors::workflows) is_confirmed: bool,
 }
@@ -47,6 +56,7 @@ struct Plan {
     /// Each batch with the type of its workflows.
     batches: Vec<(String, Vec<Target>)>,
     selected: Sample,
+    selected_by_type: BTreeMap<String, usize>,
     skipped: Reasons,
     consequence: String,
 }
@@ -66,24 +76,25 @@ impl BulkCommand {
         client: &AdminClient,
     ) -> ExitCode {
         process::run(program, Level::WARN, async {
-            let plan = self.plan(program, client).await?;
+            let plan = match &self.keys_from {
+                Some(file) => self.plan_by_keys(program, client, file).await?,
+                None => self.plan(program, client).await?,
+            };
             plan.skipped.print("skipped");
             if plan.selected.count == 0
                 && plan.skipped.0.keys().any(|reason| reason.ends_with(OWN_ANSWER))
             {
                 return Err(ALL_SKIPPED.into());
             }
+            if plan.selected.count == 0 && plan.skipped.0.keys().eq([MISSING]) {
+                return Err(ALL_MISSING.into());
+            }
             if plan.selected.count == 0 {
                 print("no workflow to change\n");
                 return Ok(());
             }
 
-            print(&format!(
-                "selected {}: {}\n{}\n",
-                workflows(plan.selected.count),
-                plan.selected.names(),
-                plan.consequence
-            ));
+            print(&plan.describe());
             if !self.is_confirmed {
                 confirm()?;
             }
@@ -115,6 +126,33 @@ impl BulkCommand {
         Ok(plan)
     }
 
+    async fn plan_by_keys(
+        &self,
+        program: &Program,
+        client: &AdminClient,
+        file: &Path,
+    ) -> Result<Plan, Box<dyn Error>> {
+        let _spinner = progress::spinner("counting");
+        let mut plan = Plan::default();
+
+        for (name, keys) in keys::read(file, self.name.as_deref())? {
+            let mut keys = keys.into_iter().peekable();
+            // Even without keys, the replica checks the type and the signal.
+            loop {
+                let keys_of_page = keys.by_ref().take(BATCH_MAX).collect();
+                let request =
+                    Request::SelectKeys { change: self.change_of(&name), keys: keys_of_page };
+                let answer = ask(program, client, &ActorRequest::Workflows(request)).await?;
+
+                plan.add(&name, serde_json::from_str(&answer.output)?);
+                if keys.peek().is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(plan)
+    }
+
     async fn carry_out(
         &self,
         program: &Program,
@@ -131,6 +169,8 @@ impl BulkCommand {
             BulkAction::Question => "raised a question for",
             BulkAction::Cancel => "requested the cancellation of",
             BulkAction::Signal { .. } => "the signal has reached",
+            BulkAction::Retry => "retried",
+            BulkAction::Resolve { .. } => "resolved",
         };
         totals.skipped.print("skipped");
         totals.failed.print("failed for");
@@ -173,25 +213,19 @@ impl Plan {
     fn add(&mut self, name: &str, selection: Selection) {
         for batch in selection.batches {
             self.selected.add(name, batch.iter().map(|target| &target.key));
+            *self.selected_by_type.entry(name.into()).or_default() += batch.len();
             self.batches.push((name.into(), batch));
         }
         self.skipped.add(name, selection.skipped);
         self.consequence = selection.consequence;
     }
-}
 
-fn confirm() -> Result<(), Box<dyn Error>> {
-    if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
-        return Err("nothing was changed, because there is no terminal on which to ask: give --yes to confirm".into());
-    }
-
-    print("Type `yes` to continue: ");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    if answer.trim() == "yes" {
-        Ok(())
-    } else {
-        Err("nothing was changed, because the answer was not `yes`".into())
+    fn describe(&self) -> String {
+        let Self { selected, selected_by_type, consequence, .. } = self;
+        let line = |(name, count): (&String, _)| format!("  {}: {count}\n", json::word(name));
+        let counts: String = selected_by_type.iter().map(line).collect();
+        let total = workflows(selected.count);
+        format!("selected {total}: {}\n{counts}{consequence}\n", selected.names())
     }
 }
 

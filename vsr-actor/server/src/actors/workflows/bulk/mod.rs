@@ -2,9 +2,10 @@
 
 mod applying;
 mod command;
+mod keys;
 mod rules;
 mod selecting;
 
 pub(super) use applying::apply;
 pub(super) use command::BulkCommand;
-pub(super) use selecting::select;
+pub(super) use selecting::{select, select_keys};

@@ -4,7 +4,10 @@ use crate::actors::{
     json,
     protocol::bulk::{BulkAction, BulkChange},
     table::short,
-    workflows::questions::takes_retry,
+    workflows::{
+        list::{is_unfinished, needs_operator},
+        questions::takes_retry,
+    },
 };
 use vsr_actor::actors::workflows::{
     Timeline,
@@ -13,6 +16,8 @@ use vsr_actor::actors::workflows::{
 
 pub(super) const ENDED: &str = "has ended";
 pub(super) const GONE: &str = "has expired or was deleted";
+pub(super) const MISSING: &str = "does not exist";
+pub(super) const NO_LOSS: &str = "has no possible loss";
 
 /// Ends each reason for which a saga that asks is skipped.
 pub(super) const OWN_ANSWER: &str = "needs its own answer";
@@ -25,6 +30,10 @@ const QUESTION: &str = "Each saga and its children ask before they act, until yo
 const RETRY: &str = "Each saga runs its operation again, even after a cancellation: with the same key if the outcome is \
     unknown, and with a new one if it was not done. A saga with further questions asks the next one first.";
 
+const CONTINUATION: &str = "Each workflow continues now, or runs its failed undo actions again.";
+
+const RESOLUTION: &str = "The possible loss of each workflow is cleared, so it can expire.";
+
 const CANCELLATION: &str = "Each workflow is asked to stop and to run its undo actions. Steps that have begun are still \
     retried, and if an irreversible one succeeds, nothing is undone. A stuck workflow still needs its answer or its repair.";
 
@@ -33,6 +42,16 @@ impl BulkAction {
     pub(super) fn reason_to_skip(&self, timeline: &Timeline) -> Option<&'static str> {
         let info = &timeline.info;
         match self {
+            Self::Resolve { .. } if is_unfinished(info) => {
+                Some("has not ended: resolve it by its key")
+            }
+            Self::Resolve { .. } => info.possible_loss.is_none().then_some(NO_LOSS),
+            Self::Retry if info.question.is_some() => Some("asks a question"),
+            Self::Retry if info.needs_decision => Some("needs a decision: retry it by its key"),
+            Self::Retry => {
+                (!needs_operator(info)).then_some("is not stuck, and no undo has failed")
+            }
+
             _ if info.ended_at.is_some() => Some(ENDED),
             Self::AnswerRetry { .. } => reason_against_retry(timeline.question.as_ref()),
             Self::AnswerCatchUp { .. } => reason_against_catching_up(timeline.question.as_ref()),
@@ -56,12 +75,17 @@ impl BulkChange {
             BulkAction::AnswerCatchUp { .. } => CATCH_UP.into(),
             BulkAction::Question => QUESTION.into(),
             BulkAction::Cancel => CANCELLATION.into(),
+            BulkAction::Retry => CONTINUATION.into(),
+            BulkAction::Resolve { .. } => RESOLUTION.into(),
             BulkAction::Signal { value, .. } => format!(
                 "Each workflow gets the signal {}, unless it has had it with this idempotency key.",
                 json::harmless(&short(value))
             ),
         };
-        format!("Filters: {}.\n{effect}", self.filter.describe())
+        match self.filter.describe() {
+            filters if filters.is_empty() => effect,
+            filters => format!("Filters: {filters}.\n{effect}"),
+        }
     }
 }
 

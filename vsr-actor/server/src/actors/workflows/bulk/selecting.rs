@@ -1,6 +1,6 @@
 //! Collects the workflows that a change would apply to, one page at a time.
 
-use super::rules::{ENDED, GONE};
+use super::rules::{ENDED, GONE, MISSING};
 use crate::actors::{
     json,
     protocol::{
@@ -12,7 +12,11 @@ use crate::actors::{
     table::time,
     workflows::{changes::prepare_signal, list},
 };
-use vsr_actor::actors::{ActorSystem, workflows::WorkflowInfo};
+use futures_util::future::try_join_all;
+use vsr_actor::actors::{
+    ActorSystem,
+    workflows::{Timeline, WorkflowInfo},
+};
 
 /// The workflows of one batch are changed concurrently.
 pub(super) const BATCH_MAX: usize = 50;
@@ -42,6 +46,40 @@ pub(in crate::actors::workflows) async fn select(
     let output = serde_json::to_string(&selection)?;
     let next = after.is_some().then_some(Request::Select { change, after });
     Ok(Answer { output, note: None, next: next.map(ActorRequest::Workflows) })
+}
+
+/// Answers [`Request::SelectKeys`].
+pub(in crate::actors::workflows) async fn select_keys(
+    system: &ActorSystem,
+    types: Types,
+    change: BulkChange,
+    keys: Vec<String>,
+) -> Outcome {
+    check_signal(system, types, &change)?;
+    if keys.len() > BATCH_MAX {
+        return Err(format!("a request has at most {BATCH_MAX} keys").into());
+    }
+    let reads = keys.iter().map(|key| system.workflow_timeline(&change.name, key));
+    let timelines = try_join_all(reads).await?;
+
+    let mut selection = Selection { consequence: change.consequence(), ..Selection::default() };
+    let mut targets = Vec::new();
+    for (key, timeline) in keys.into_iter().zip(timelines) {
+        let target = match timeline {
+            None => Err(MISSING),
+            Some(timeline) if !change.filter.takes(&timeline.info) => {
+                Err("does not match the filter")
+            }
+            Some(timeline) => as_target(&change.action, timeline),
+        };
+        match target {
+            Ok(target) => targets.push(target),
+            Err(reason) => selection.skipped.entry(reason.into()).or_default().push(key),
+        }
+    }
+
+    selection.batches = batches(targets);
+    Ok(serde_json::to_string(&selection)?.into())
 }
 
 /// Refuses an invalid signal before the operator is asked.
@@ -75,16 +113,24 @@ async fn target_of(
     let Some(timeline) = system.workflow_timeline(name, &info.key).await? else {
         return Ok(Err(GONE));
     };
+    // The key may belong to a later workflow by now, which the filter has not seen.
+    if timeline.info.started_at != info.started_at {
+        return Ok(Err(GONE));
+    }
+    Ok(as_target(action, timeline))
+}
+
+fn as_target(action: &BulkAction, timeline: Timeline) -> Result<Target, &'static str> {
     if let Some(reason) = action.reason_to_skip(&timeline) {
-        return Ok(Err(reason));
+        return Err(reason);
     }
 
-    Ok(Ok(Target {
-        key: timeline.info.key,
-        started_at: time(info.started_at),
+    Ok(Target {
+        started_at: time(timeline.info.started_at),
         question: timeline.info.question,
         signal_wait: timeline.signal_wait,
-    }))
+        key: timeline.info.key,
+    })
 }
 
 fn batches(targets: Vec<Target>) -> Vec<Vec<Target>> {

@@ -1,4 +1,10 @@
-//! Sends a message that is written as JSON to an actor of any type.
+//! Sends a message that is written as JSON to an actor of any type, or a whole file of them.
+
+pub(super) mod batch;
+mod checking;
+mod command;
+
+pub(super) use command::SendFile;
 
 use crate::replica::BoxFuture;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -32,6 +38,15 @@ pub(super) enum SendError {
     Reply(serde_json::Error),
 }
 
+impl SendError {
+    fn has_changed_nothing(&self) -> bool {
+        matches!(self, Self::Call(error) if error.outcome() == Outcome::NotExecuted)
+    }
+}
+
+/// Checks a message for one type without sending it.
+type Check = fn(key: &str, idempotency_key: &str, text: &str) -> Result<json::CheckedCall, String>;
+
 /// `None` if there is no such type or update.
 type ParsedUpdate = Option<Result<Encoded, String>>;
 
@@ -40,12 +55,29 @@ type ParsedUpdate = Option<Result<Encoded, String>>;
 pub(super) struct Types {
     pub(super) send: fn(&ActorSystem, &Call) -> ParsedCall,
     pub(super) parse_update: fn(type_name: &str, update: &str, text: &str) -> ParsedUpdate,
+    checker: fn(type_name: &str) -> Option<Check>,
 }
 
 impl Types {
     pub(super) fn of<T: ActorTypes>() -> Self {
-        Self { send: send::<T>, parse_update: parse_update::<T> }
+        Self { send: send::<T>, parse_update: parse_update::<T>, checker: checker::<T> }
     }
+}
+
+fn checker<T: ActorTypes>(type_name: &str) -> Option<Check> {
+    struct Finder<'a>(&'a str, Option<Check>);
+
+    impl VisitActor for Finder<'_> {
+        fn visit<A: Actor>(&mut self) {
+            if self.0 == A::NAME {
+                self.1 = Some(json::check_call::<A>);
+            }
+        }
+    }
+
+    let mut finder = Finder(type_name, None);
+    T::visit(&mut finder);
+    finder.1
 }
 
 fn parse_update<T: ActorTypes>(type_name: &str, update: &str, text: &str) -> ParsedUpdate {
