@@ -11,6 +11,7 @@ mod auto_replace;
 mod browser;
 mod client_port;
 mod commands;
+mod data;
 mod data_directory;
 mod guide;
 mod handlers;
