@@ -100,6 +100,8 @@ enum Command {
     Verify(actors::verify::Options),
     /// The time and the memory of a restore from an archive of 200 MB and of 2 GB. It needs `prlimit`, and about 15 GB of disk.
     Restore(actors::restore::Options),
+    /// An import and exports of 200 000 and of two million actors, with three servers: their rates and their memory.
+    Export(actors::export::Options),
     /// The measured process of `restore`.
     #[command(hide = true)]
     RestoreOnce(actors::restore::Once),
@@ -153,6 +155,10 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os(actors::export::AS_SERVICE).is_some() {
+        return actors::export::as_service();
+    }
+
     let result = match Arguments::parse().command {
         Command::Deployed(options) => deployed::run(&options),
         Command::DeployedPrimary(options) => {
@@ -207,6 +213,9 @@ fn main() -> ExitCode {
         }
         Command::Restore(options) => {
             actors::restore::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Export(options) => {
+            actors::export::run(&options).map_err(|error| error.to_string())
         }
         Command::RestoreOnce(options) => {
             actors::restore::once(&options).map_err(|error| error.to_string())

@@ -61,6 +61,13 @@ impl Account {
     }
 
     #[message]
+    fn linger(&mut self) {
+        while call_outside().is_err() {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    #[message]
     fn notify(&mut self, cx: &mut ActorContext<Self>) {
         cx.effect(Mail);
     }
@@ -81,16 +88,19 @@ fn call_outside() -> Result<(), EffectError> {
 }
 
 /// JSON has no keys for this map.
+type Cells = BTreeMap<(u8, u8), bool>;
+
 #[derive(Default, Serialize, Deserialize)]
 struct Grid {
-    cells: BTreeMap<(u8, u8), bool>,
+    cells: Cells,
 }
 
 #[actor(name = "../grid")]
 impl Grid {
     #[message]
-    fn mark(&mut self) {
-        self.cells.insert((1, 2), true);
+    fn mark(&mut self) -> Result<Cells, Cells> {
+        let is_new = self.cells.insert((1, 2), true).is_none();
+        if is_new { Ok(self.cells.clone()) } else { Err(self.cells.clone()) }
     }
 }
 
@@ -118,8 +128,7 @@ impl Payout {
         cx.state(|booked| booked.cents = -self.cents);
         cx.signal(Duration::from_secs(3600)).await?;
 
-        let wire =
-            async |(), _| call_outside().map(|()| Ok::<_, Declined>("receipt".to_owned()));
+        let wire = async |(), _| call_outside().map(|()| Ok::<_, Declined>("receipt".to_owned()));
         cx.irreversible(step("wire", (), wire)).await?;
         Ok(self.cents)
     }

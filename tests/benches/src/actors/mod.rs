@@ -11,6 +11,7 @@ mod carts;
 pub(crate) mod disk;
 mod documents;
 mod effects;
+pub(crate) mod export;
 pub(crate) mod gateway;
 pub(crate) mod indexes;
 pub(crate) mod measurement;

@@ -171,6 +171,13 @@ pub(super) const BENCHES: &[Bench] = &[
         tables: &[],
     },
     Bench {
+        name: "export",
+        command: "export",
+        size: "--actors 200000,2000000",
+        quick_size: "--actors 1000",
+        tables: &[],
+    },
+    Bench {
         name: "archive",
         command: "actors --modes archive",
         size: "--rounds 5 --seconds 12",

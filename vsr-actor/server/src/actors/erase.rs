@@ -41,9 +41,11 @@ struct Progress {
 pub(super) fn change_in(body: &str) -> Option<Change> {
     match serde_json::from_str(body) {
         Ok(Request::Follow) => None,
-        Ok(Request::Begin) | Err(_) => {
-            Some(Change { subject: "the replicas' files", command: "actors erase".into() })
-        }
+        Ok(Request::Begin) | Err(_) => Some(Change {
+            subject: "the replicas' files",
+            command: "actors erase".into(),
+            has_actors: false,
+        }),
     }
 }
 

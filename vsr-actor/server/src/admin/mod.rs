@@ -239,7 +239,7 @@ impl Admin {
         }
 
         let operator = Operator::new(head.uri().query(), caller.address, self.guard.credential());
-        let record = Arc::new(Record::new(operator, change));
+        let record = Arc::new(Record::begin(operator, change));
         let response = tokio::select! {
             answer = self.act(path, record.clone(), text) => answer?,
             () = keep_open(&caller.timer) => {
@@ -280,15 +280,16 @@ impl Admin {
 
     /// Returns `None` if a request only reads. Any that is not known to do so counts as a change.
     fn change_in(&self, path: &str, body: &str) -> Option<Change> {
+        let change = |subject, command| Some(Change { subject, command, has_actors: false });
         match (path, self.route(path).and_then(|route| route.change_in)) {
             (_, Some(change_in)) => change_in(body),
             // It completes a backup, and sets only a metric.
             (BACKUP_STORED, None) if self.route(path).is_none() => None,
-            ("/members", None) => Some(Change {
-                subject: "the members or the version",
-                command: format!("members {}", body.chars().take(100).collect::<String>()),
-            }),
-            _ => Some(Change { subject: "the group", command: format!("POST {path}") }),
+            ("/members", None) => {
+                let order: String = body.chars().take(100).collect();
+                change("the members or the version", format!("members {order}"))
+            }
+            _ => change("the group", format!("POST {path}")),
         }
     }
 

@@ -7,5 +7,5 @@ mod throttle;
 
 pub(crate) use operator::Operator;
 pub use password::Password;
-pub(crate) use record::{Change, Record};
+pub(crate) use record::{Change, RECORD_TARGET, Record};
 pub use throttle::{AuthThrottle, Crowded};

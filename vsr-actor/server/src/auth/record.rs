@@ -1,8 +1,15 @@
-//! The record in the log of who has changed what through the admin port. It never has a message, a reply or a note.
+//! The record in the log of who changes what through the admin port. It never has a message, a reply or a note.
+//!
+//! It is written before the change, because the group may commit that although this replica crashes.
 
 use super::Operator;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::actors::word;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+pub(crate) const RECORD_TARGET: &str = "vsr::operators";
 
 /// More keys continue on another line, because collectors of logs cut or split long ones.
 const KEY_BYTES_PER_LINE: usize = 4 << 10;
@@ -10,94 +17,82 @@ const KEY_BYTES_PER_LINE: usize = 4 << 10;
 /// Describes a request that may change something.
 #[derive(Debug)]
 pub(crate) struct Change {
-    /// Completes "an operator has changed".
+    /// Completes "an operator changes".
     pub(crate) subject: &'static str,
     /// As an operator would type it, without keys and payloads.
     pub(crate) command: String,
+    /// Whether it changes only the actors that are [announced](Record::announce), and so needs no line of its own.
+    pub(crate) has_actors: bool,
 }
 
-/// One request of an operator. If that is a change, it is logged when this is dropped, and so also after a timeout.
+/// One request of an operator. A change that has not succeeded when this is dropped gets a further line.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) operator: Operator,
     change: Option<Change>,
-    progress: Mutex<Progress>,
-}
-
-#[derive(Debug, Default)]
-struct Progress {
-    /// How many changes each actor may have had, by its type and its key.
-    actors: BTreeMap<String, BTreeMap<String, usize>>,
-    whole_types: BTreeSet<String>,
-    needs_actors: bool,
-    has_succeeded: bool,
+    awaits_success: AtomicBool,
 }
 
 impl Record {
-    pub(crate) fn new(operator: Operator, change: Option<Change>) -> Self {
-        Self { operator, change, progress: Mutex::default() }
+    pub(crate) fn begin(operator: Operator, change: Option<Change>) -> Self {
+        let record = Self { operator, change, awaits_success: false.into() };
+        if record.change.as_ref().is_some_and(|change| !change.has_actors) {
+            record.log(None);
+        }
+        record
     }
 
-    /// Names an actor. Call it before the change, whose outcome may never become known.
-    pub(crate) fn add(&self, type_name: &str, key: &str) {
-        let actors = &mut self.progress.lock().actors;
-        *actors.entry(type_name.into()).or_default().entry(key.into()).or_default() += 1;
-    }
-
-    /// Takes back one [`add`](Self::add), because that change is known to have had no effect.
-    pub(crate) fn remove(&self, type_name: &str, key: &str) {
-        let actors = &mut self.progress.lock().actors;
-        if let Some(count) = actors.get_mut(type_name).and_then(|keys| keys.get_mut(key)) {
-            *count = count.saturating_sub(1);
+    /// Logs the types and keys of the actors that are about to be changed.
+    pub(crate) fn announce<'a>(&self, actors: impl IntoIterator<Item = (&'a str, &'a str)>) {
+        for line in lines(actors) {
+            self.log(Some(&line));
         }
     }
 
-    pub(crate) fn add_whole_type(&self, type_name: &str) {
-        self.progress.lock().whole_types.insert(type_name.into());
-    }
-
-    /// Says that the request changes only the actors that it names, so that it needs no line without any.
-    pub(crate) fn skip_if_empty(&self) {
-        self.progress.lock().needs_actors = true;
+    pub(crate) fn announce_type(&self, type_name: &str) {
+        self.log(Some(&format!("{}: all", word(type_name))));
     }
 
     pub(crate) fn succeed(&self) {
-        self.progress.lock().has_succeeded = true;
+        self.awaits_success.store(false, Relaxed);
+    }
+
+    fn log(&self, actors: Option<&str>) {
+        let Some(Change { subject, command, .. }) = &self.change else { return };
+        let operator = self.operator.to_string();
+        tracing::info!(target: RECORD_TARGET, command, actors, operator, "an operator changes {subject}");
+        self.awaits_success.store(true, Relaxed);
     }
 }
 
 impl Drop for Record {
     fn drop(&mut self) {
-        let Some(Change { subject, command }) = &self.change else { return };
-        let progress = self.progress.get_mut();
-        let operator = self.operator.to_string();
-        let verb = if progress.has_succeeded { "has changed" } else { "has tried to change" };
-
-        for actors in progress.lines() {
-            tracing::info!(command, actors, operator, "an operator {verb} {subject}");
+        if let Some(Change { command, .. }) = &self.change
+            && self.awaits_success.load(Relaxed)
+        {
+            let operator = self.operator.to_string();
+            tracing::info!(target: RECORD_TARGET, command, operator, "an operator's change has failed, or its outcome is unknown");
         }
     }
 }
 
-impl Progress {
-    /// Returns the field `actors` of each line, such as `account: [ada bob]`.
-    fn lines(&self) -> Vec<Option<String>> {
-        let mut lines = Vec::from_iter(self.whole_types.iter().map(|name| format!("{name}: all")));
-        for (name, keys) in &self.actors {
-            let keys = keys.iter().filter(|(_, count)| **count > 0).map(|(key, _)| key);
-            lines.extend(groups(keys).into_iter().map(|group| format!("{name}: [{group}]")));
-        }
-
-        if lines.is_empty() && !self.needs_actors {
-            return vec![None];
-        }
-        lines.into_iter().map(Some).collect()
+/// Returns the field `actors` of each line, such as `account: [ada bob]`.
+fn lines<'a>(actors: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+    let mut by_type = BTreeMap::<_, BTreeSet<_>>::new();
+    for (type_name, key) in actors {
+        by_type.entry(type_name).or_default().insert(key);
     }
+
+    let mut lines = Vec::new();
+    for (name, keys) in by_type {
+        lines.extend(groups(keys).iter().map(|group| format!("{}: [{group}]", word(name))));
+    }
+    lines
 }
 
-fn groups<'a>(keys: impl Iterator<Item = &'a String>) -> Vec<String> {
+fn groups(keys: BTreeSet<&str>) -> Vec<String> {
     let mut groups: Vec<String> = Vec::new();
-    for key in keys.map(|key| crate::actors::word(key)) {
+    for key in keys.into_iter().map(word) {
         match groups.last_mut() {
             Some(group) if group.len() < KEY_BYTES_PER_LINE => *group += &format!(" {key}"),
             _ => groups.push(key),
@@ -110,29 +105,17 @@ fn groups<'a>(keys: impl Iterator<Item = &'a String>) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn record() -> Record {
-        Record::new(Operator::new(None, [127, 0, 0, 1].into(), None), None)
-    }
-
     #[test]
-    fn an_actor_stays_while_any_of_its_changes_may_have_happened() {
-        let record = record();
-        for key in ["ada", "ada", "bob", "two words"] {
-            record.add("account", key);
-        }
-        record.remove("account", "ada");
-        record.remove("account", "bob");
-
-        let lines = record.progress.lock().lines();
-        assert_eq!(lines, [Some(r#"account: [ada "two words"]"#.to_owned())]);
+    fn each_type_has_its_line_and_each_key_is_one_word() {
+        let actors = [("order", "7"), ("account", "two words"), ("account", "ada"), ("order", "7")];
+        assert_eq!(lines(actors), [r#"account: [ada "two words"]"#, "order: [7]"]);
     }
 
     #[test]
     fn many_keys_take_several_short_lines() {
-        let record = record();
-        (0..1000).for_each(|number| record.add("order", &format!("order-{number:010}")));
+        let keys = Vec::from_iter((0..1000).map(|number| format!("order-{number:010}")));
+        let lines = lines(keys.iter().map(|key| ("order", key.as_str())));
 
-        let lines = Vec::from_iter(record.progress.lock().lines().into_iter().flatten());
         assert!(lines.iter().all(|line| line.len() < KEY_BYTES_PER_LINE + 100));
         assert_eq!(lines.concat().matches("order-").count(), 1000);
     }

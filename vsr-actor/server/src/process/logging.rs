@@ -5,7 +5,7 @@ use super::{
     log_queue::LogQueue,
     traces,
 };
-use crate::Program;
+use crate::{Program, auth::RECORD_TARGET};
 use std::{
     io::{self, IsTerminal, Write},
     sync::{Arc, OnceLock},
@@ -67,6 +67,11 @@ fn log_to(program: &Program, writer: BoxMakeWriter, level: LevelFilter) {
         Ok(events) => (events.unwrap_or_else(by_level), None),
         Err(reason) => (by_level(), Some(reason)),
     };
+
+    // A level that is meant for the noise must not end the record of the operators' changes.
+    let is_named = events.iter().any(|(target, _)| target == RECORD_TARGET);
+    let events =
+        if is_named { events } else { events.with_target(RECORD_TARGET, LevelFilter::INFO) };
 
     let colours = io::stderr().is_terminal();
     let lines = tracing_subscriber::fmt::layer()

@@ -158,11 +158,15 @@ impl Reader {
         match entry {
             Entry::Seed(_)
             | Entry::StartOp(_)
-            | Entry::Repeatable(..)
             | Entry::ChildCommitted(_)
             | Entry::Saga
             | Entry::Terms(_)
             | Entry::Withdrawn => {}
+            Entry::Repeatable(id, is_unchanged) => {
+                if let Some((Label { kind: Kind::Call, .. }, index)) = self.unfinished.get(&id) {
+                    self.lines[*index].has_changed = Some(!is_unchanged);
+                }
+            }
             Entry::Refusal(id, reason) => {
                 if let Some(&index) = self.places.get(&id) {
                     self.lines[index].status = TimelineStatus::Failed;

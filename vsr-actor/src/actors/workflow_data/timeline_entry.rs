@@ -51,6 +51,9 @@ pub struct TimelineEntry {
     pub role: Option<Role>,
     /// Whether it is an undoable or irreversible operation that was or may have been done, and is not undone.
     pub stands: bool,
+    /// For a call whose journal says so: whether it has changed its actor or emitted anything.
+    #[serde(skip)]
+    pub(in crate::actors) has_changed: Option<bool>,
 }
 
 impl fmt::Display for TimelineEntry {

@@ -158,7 +158,7 @@ fn money_in_queued_messages_and_dead_letters_is_exported_too() {
 
     let from = json!({"type": "account", "key": "ada"});
     let message = json!({"Add": {"cents": 30}});
-    let expected = json!({"type": "account", "key": "bob", "from": from, "message": message, "dead_letter": null});
+    let expected = json!({"type": "account", "key": "bob", "from": from, "message": message, "answer": null, "dead_letter": null});
     assert_eq!(*queued, expected);
     assert!(dead["message"]["Add"]["cents"] == 7 && dead["dead_letter"].is_string(), "{dead}");
 }
@@ -218,7 +218,7 @@ fn exports_under_load_add_up_through_a_failover() {
     books.write_lines("load.jsonl", (0..20_000).map(transfer));
     let load = books.online("actors send account --from load.jsonl --yes");
     let mut load = books.spawn(BOOKS, &load, books.ports[0]);
-    until(|| load.output().find("1000 of").ok_or(load.output()));
+    books.await_operations(1000);
 
     let mut primary = books.replicas.remove(books.await_primary().0);
     let admins = books.ports.iter().map(|ports| ports.admin_address());

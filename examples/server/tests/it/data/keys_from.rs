@@ -13,16 +13,12 @@ fn waiting(books: &Books, type_name: &str) -> Vec<String> {
 #[test]
 fn only_the_listed_workflows_change_whatever_the_form_of_the_file() {
     let books = Books::alone("");
-    books.start_workflows("payout", &["a", "b", "c d", "e", "f", "kept"]);
+    books.start_workflows("payout", &["a", "b", "c d", "e", "f", "g", "kept"]);
 
-    let files = [
-        "\u{feff}a\r\n\r\nmissing\r\na\r\n",
-        "\"b\"\nc d\n",
-        "[\"e\"]",
-        "{\"key\":\"f\",\"cents\":5}\n",
-    ];
+    let files =
+        ["\u{feff}a\r\n\r\na\r\n", "\"b\"\nc d\n", "[\"e\"]", "{\"key\":\"f\",\"cents\":5}\n"];
     for (file, expected) in files.into_iter().zip([
-        "skipped 1 (does not exist): payout missing\nselected 1 workflow: payout a\n  payout: 1\n",
+        "selected 1 workflow: payout a\n  payout: 1\n",
         "2 of 2 workflows",
         "1 of 1 workflow",
         "1 of 1 workflow",
@@ -31,6 +27,12 @@ fn only_the_listed_workflows_change_whatever_the_form_of_the_file() {
         let output = books.command("workflows cancel payout --keys-from keys --yes");
         assert!(output.contains(expected), "{output}");
     }
+
+    books.directory.write("keys", "order_id\ng\n");
+    books.refuses(
+        "workflows cancel payout --keys-from keys --yes",
+        "skipped 1 (does not exist): payout order_id",
+    );
     assert_eq!(waiting(&books, "payout"), ["kept"]);
 }
 
@@ -62,7 +64,7 @@ fn an_empty_or_unclear_file_changes_nothing() {
         ("{\"key\":\"a\"}\n{\"key\":7}", "line 2: `key` is no valid JSON string"),
         ("{\"key\":\"a\",\"type\":\"refund\"}", "line 1: its type is \"refund\""),
         ("{\"id\":\"a\"}", "line 1: missing field `key`"),
-        ("a,5\n7,5\n", "no workflow has any of these keys"),
+        ("a,5\n7,5\n", "some keys in the file belong to no workflow"),
     ] {
         books.directory.write("keys", file);
         books.refuses(cancel, reason);

@@ -78,6 +78,13 @@ impl Books {
         }
     }
 
+    /// Waits until the first replica has committed this many further operations.
+    fn await_operations(&self, count: u64) {
+        let commit = || self.await_ready(0)["protocol"]["commit"].as_u64().unwrap();
+        let goal = commit() + count;
+        until(|| (commit() >= goal).then_some(()).ok_or(format!("{goal} is not committed")));
+    }
+
     /// Returns the lines of one type in a new export, sorted by their keys.
     fn exported(&self, type_name: &str) -> Vec<Value> {
         self.command(&format!("export --to scratch {type_name}"));

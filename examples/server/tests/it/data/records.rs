@@ -1,5 +1,5 @@
-use super::{Books, line, open, parse};
-use crate::process::await_output;
+use super::{BOOKS, Books, line, open, parse};
+use crate::process::{Site, await_output};
 use serde_json::json;
 use vsr_test_support::until;
 
@@ -10,8 +10,7 @@ fn assert_recorded(books: &Books, line: &str, command: &str, actors: &str) {
     let before = replica.output().len();
     books.command(line);
 
-    let parts =
-        ["an operator has changed", "ada (name not verified) from 127.0.0.1", command, actors];
+    let parts = ["an operator changes", "ada (name not verified) from 127.0.0.1", command, actors];
     until(|| {
         let log = replica.output().split_off(before);
         let is_recorded = log.lines().any(|line| parts.iter().all(|part| line.contains(part)));
@@ -35,7 +34,7 @@ fn changes_of_actors_name_the_operator_and_the_keys_but_no_payload() {
         &books,
         "actors send account --from file --yes",
         "actors send --from",
-        "account: [a b]",
+        "account: [b]",
     );
     assert_recorded(
         &books,
@@ -49,7 +48,7 @@ fn changes_of_actors_name_the_operator_and_the_keys_but_no_payload() {
     assert_recorded(&books, "actors erase", "actors erase", "");
 
     books.refuses(r#"actors send account d {"Append":"PAYLOAD"}"#, "the message is invalid");
-    await_output(&[&books.replicas[0]], "an operator has tried to change actors");
+    await_output(&[&books.replicas[0]], "an operator's change has failed");
     assert_no_payloads(&books);
 }
 
@@ -129,12 +128,24 @@ fn reads_leave_no_record_and_members_and_own_routes_do() {
     await_output(&[replica], "members promote 7");
 
     let log = replica.output();
-    let records = Vec::from_iter(log.lines().filter(|line| line.contains("an operator has")));
+    let records = Vec::from_iter(log.lines().filter(|line| line.contains("an operator changes")));
     let [own, members] = records[..] else { panic!("{log}") };
     assert!(own.contains("POST /own") && own.contains("bob ("), "{own}");
-    assert!(
-        members.contains("tried to change the members") && members.contains("ada ("),
-        "{members}"
-    );
+    assert!(members.contains("changes the members") && members.contains("ada ("), "{members}");
     assert_no_payloads(&books);
+}
+
+#[test]
+fn the_record_precedes_the_change_and_no_log_level_hides_it() {
+    let site = Site::new(BOOKS);
+    let replica = site.start_alone_with("RUST_LOG=error", "--handler-timeout 10m").ready();
+
+    // The handler returns once the file exists, so nothing is committed before that.
+    let admin = replica.ports.admin_address();
+    let send = format!(r#"actors send account slow {{"Linger":{{}}}} --admin {admin}"#);
+    let send = site.spawn(BOOKS, &send, replica.ports);
+    await_output(&[&replica], "account: [slow]");
+
+    site.directory.write("online", "");
+    assert_eq!(send.ended().0, 0);
 }

@@ -134,8 +134,17 @@ fn a_pipe_with_an_array_in_utf_16_works_and_so_do_the_largest_messages() {
 
 #[test]
 fn lines_run_once_and_in_order_although_the_replica_that_takes_them_is_killed() {
+    send_through_a_fault("KILL");
+}
+
+#[test]
+fn it_turns_to_another_replica_if_its_own_freezes() {
+    send_through_a_fault("STOP");
+}
+
+fn send_through_a_fault(signal: &str) {
     const LINES: usize = 12_000;
-    let mut books = Books::of_three();
+    let books = Books::of_three();
     let append = |number: usize| {
         let message = json!({"Append": {"text": format!("{number},")}});
         line(&(number % 100).to_string(), message, &number.to_string())
@@ -143,11 +152,14 @@ fn lines_run_once_and_in_order_although_the_replica_that_takes_them_is_killed() 
     books.write_lines("file", (0..LINES).map(append));
 
     let mut send = books.spawn(BOOKS, &books.online(SEND), books.ports[0]);
-    until(|| send.output().find("1000 of").ok_or(send.output()));
-    books.replicas[0].process.kill();
+    books.await_operations(1000);
+    books.replicas[0].process.signal(&[signal]);
     assert!(send.process.child.wait().unwrap().success(), "{}", send.output());
+    assert!(send.output().contains("trying again"), "{}", send.output());
 
-    for account in books.exported("account") {
+    let accounts = books.exported("account");
+    assert_eq!(accounts.len(), 100);
+    for account in accounts {
         let first: usize = account["key"].as_str().unwrap().parse().unwrap();
         let expected: String =
             (first..LINES).step_by(100).map(|number| format!("{number},")).collect();
@@ -173,4 +185,11 @@ fn it_waits_for_an_overload_to_end() {
     let (code, output) = send.ended();
     assert!(code == 0 && output.contains("accepted 30 of 30"), "{output}");
     assert_eq!(books.exported("account").len(), 30);
+}
+
+#[test]
+fn a_reply_without_json_still_counts_as_accepted_or_refused() {
+    let books = Books::alone("");
+    books.write_lines("file", ["1", "2"].map(|number| line("g", json!({"Mark": {}}), number)));
+    books.refuses("actors send ../grid --from file --yes", "accepted 1 of 2, refused 1, failed 0");
 }

@@ -150,7 +150,7 @@ impl Reader<'_> {
         self.shell(r#"bank actors send account bob '{"Pay": {"to": "cy", "cents": 100}}'"#);
         self.shell(r#"bank actors send account bob '{"Withdraw": {"cents": 25}}'"#);
 
-        self.site.directory.write("statement.csv", "reference,cents\np1,500\np2,700\n");
+        self.site.directory.write("statement.csv", "reference,cents\np1,500\np2,700\np1,500\n");
         self.shell("psql -c 'CREATE TABLE customers AS SELECT id, id * 100 AS cents FROM generate_series(1, 3) id'");
         close
     }
@@ -221,4 +221,38 @@ fn the_largest_amounts_and_awkward_keys_arrive_exactly_as_the_page_reads_them() 
     let query =
         "SELECT json_agg(json_build_object('key', key, 'cents', cents::text)) FROM balances";
     assert_eq!(sorted(parse(&reader.shell(&format!("psql -At -c \"{query}\"")))), expected);
+}
+
+#[test]
+#[ignore = "needs DuckDB and PostgreSQL: see .ci/sql"]
+fn the_trial_balance_of_the_page_holds_at_every_operation_of_a_saga() {
+    let site = Site::new(BANK);
+    let _bank = start_bank(&site);
+    let reader = Reader { site: &site, postgres: Postgres::start() };
+    let commit = || site.status(0).unwrap()["protocol"]["commit"].as_u64().unwrap();
+
+    // Each call and each reply now takes an operation of its own, as some do in a busy group.
+    reader.shell("bank actors limits deliveries_per_request=0 deliveries_per_tick=1");
+    reader.deposit("ada", 5000);
+    let first = commit();
+
+    reader.pay_out("cancelled", "DE1", 2000, "wait for a signal");
+    reader.pay_out("refused", "DE1", 9000, "not enough money");
+    reader.shell("bank workflows cancel payout cancelled");
+    reader.await_output("bank workflows list payout --status cancelled --json", "cancelled");
+    let last = commit();
+    reader.await_archived();
+
+    let block = |text| blocks().find(|(_, block)| block.contains(text)).unwrap().1;
+    reader.duckdb("-csv", block("CREATE MACRO"));
+    let balance = |operation| {
+        reader.shell(&format!(
+            "rm -rf today; bank export --from archive --until {operation} --to today"
+        ));
+        reader.duckdb("-csv", block("in_payouts")).lines().last().unwrap().to_owned()
+    };
+
+    let mut balances = Vec::from_iter((first..=last).map(balance));
+    balances.dedup();
+    assert_eq!(balances, ["5000,0,0,0", "2975,2025,0,0", "5000,0,0,0"]);
 }

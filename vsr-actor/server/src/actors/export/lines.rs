@@ -6,8 +6,8 @@ use crate::actors::{
 };
 use vsr_actor::actors::{
     ActorId, Encoded,
-    export::{Answer, Undelivered, Value, Workflow},
-    workflows::{TimelineEntry, WorkflowError, WorkflowStatus},
+    export::{Answer, Step, Undelivered, Value, Workflow},
+    workflows::{WorkflowError, WorkflowStatus},
 };
 
 #[derive(Default)]
@@ -68,7 +68,13 @@ pub(super) fn actor(key: &str, state: Value) -> Line {
     line.with(&[("key", json::string(key)), state])
 }
 
-pub(super) fn undelivered(Undelivered { to, from, message, failure }: Undelivered<'_>) -> Line {
+pub(super) fn undelivered(undelivered: Undelivered<'_>) -> Line {
+    let Undelivered { to, from, message, answer, failure } = undelivered;
+    let answer = answer.map(|outcome| match outcome {
+        Ok(reply) => json::object(&[("Ok", json::value(&reply))]),
+        Err(failure) => json::object(&[("Err", text(Some(failure)))]),
+    });
+
     let mut line = Line::default();
     let message = line.field("message", Some(message));
     line.with(&[
@@ -76,6 +82,7 @@ pub(super) fn undelivered(Undelivered { to, from, message, failure }: Undelivere
         ("key", json::string(to.key())),
         ("from", or_null(from.map(id_object))),
         message,
+        ("answer", or_null(answer)),
         ("dead_letter", text(failure)),
     ])
 }
@@ -126,7 +133,7 @@ fn readable_workflow(workflow: Workflow) -> Line {
     line.with(&fields)
 }
 
-fn step(entry: &TimelineEntry) -> String {
+fn step(Step { entry, has_changed }: &Step) -> String {
     json::object(&[
         ("operation", text(Some(entry))),
         ("status", text(Some(entry.status))),
@@ -135,6 +142,7 @@ fn step(entry: &TimelineEntry) -> String {
         ("attempts", entry.attempts.to_string()),
         ("key", text(entry.key.as_ref())),
         ("undo", entry.is_undo.to_string()),
+        ("changed", or_null(has_changed.map(|has_changed| has_changed.to_string()))),
         ("input", stored(entry.input.as_ref())),
         ("value", stored(entry.value.as_ref())),
         ("error", text(entry.error.as_ref())),

@@ -126,8 +126,8 @@ fn report(manifest: &Manifest, to: &Path) -> Result<(), Box<dyn Error>> {
 
     if *undelivered > 0 {
         eprintln!(
-            "Messages that are queued or are dead letters: {undelivered}. Any money in them is in no actor's state, so \
-             add {} to your sums.",
+            "Messages that are queued or are dead letters: {undelivered}. They may carry money that has left \
+             one actor and has not reached the other: see {}.",
             to.join(files::UNDELIVERED).display()
         );
     }

@@ -207,7 +207,8 @@ impl Entries {
             Some('{' | '"') => {}
             Some(other) => {
                 return Err(format!(
-                    "a JSON object or string must start here, but there is {other:?}"
+                    "a JSON object or string must start here, but there is {other:?}. A file that starts with `[` is one \
+                     JSON array, so put a key that starts like that in double quotes"
                 ));
             }
             None => return Err(CUT_OFF.into()),

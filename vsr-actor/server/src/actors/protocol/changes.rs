@@ -22,16 +22,22 @@ pub(in crate::actors) fn change_in(body: &str) -> Option<Change> {
 }
 
 fn change(subject: &'static str, command: impl Into<String>) -> Option<Change> {
-    Some(Change { subject, command: command.into() })
+    Some(Change { subject, command: command.into(), has_actors: false })
 }
 
+/// The code that carries out such a change must announce its actors.
+fn change_of_actors(subject: &'static str, command: impl Into<String>) -> Option<Change> {
+    Some(Change { subject, command: command.into(), has_actors: true })
+}
+
+/// These announce their actors too, but may also take what has failed since they have looked.
 fn by_id(command: &str, id: &Option<impl Display>) -> Option<Change> {
     let id = id.as_ref().map_or("--all".into(), ToString::to_string);
     change(BACKLOG, format!("{command} {id}"))
 }
 
-fn by_type(command: &str, name: &str) -> Option<Change> {
-    change(BACKLOG, format!("{command} --type {}", json::word(name)))
+fn with_type(command: &str, name: &str) -> String {
+    format!("effects {command} --type {}", json::word(name))
 }
 
 impl Request {
@@ -52,11 +58,13 @@ impl Request {
                 change("limits", format!("actors limits {}", Vec::from_iter(words).join(" ")))
             }
 
-            Self::Send(_) => change(ACTORS, "actors send"),
+            Self::Send(_) => change_of_actors(ACTORS, "actors send"),
             // The terms only read, but the read-only token should be refused before a long check.
-            Self::SendTerms { .. } | Self::SendBatch { .. } => change(ACTORS, "actors send --from"),
-            Self::DeleteActor { .. } => change(ACTORS, "actors delete"),
-            Self::DeleteType { .. } => change(ACTORS, "actors delete --all"),
+            Self::SendTerms { .. } | Self::SendBatch { .. } => {
+                change_of_actors(ACTORS, "actors send --from")
+            }
+            Self::DeleteActor { .. } => change_of_actors(ACTORS, "actors delete"),
+            Self::DeleteType { .. } => change_of_actors(ACTORS, "actors delete --all"),
             Self::EndPauses => change(ACTORS, "actors resume"),
 
             Self::RetryDeadLetters(id) => by_id("dead-letters retry", id),
@@ -65,16 +73,22 @@ impl Request {
             Self::DiscardEffects(id) => by_id("effects discard", id),
             Self::DeleteEffect(id) => by_id("effects delete", &Some(id)),
             Self::HoldEffects(None) => change(BACKLOG, "effects hold"),
-            Self::HoldEffects(Some(name)) => by_type("effects hold", name),
+            Self::HoldEffects(Some(name)) => change(BACKLOG, with_type("hold", name)),
             Self::ResumeEffects => change(BACKLOG, "effects resume"),
-            Self::ResumeEffectType(name) => by_type("effects resume", name),
-            Self::ChangeEffects { name, discards: true, .. } => by_type("effects discard", name),
-            Self::ChangeEffects { name, discards: false, .. } => by_type("effects retry", name),
+            Self::ResumeEffectType(name) => change(BACKLOG, with_type("resume", name)),
+            Self::ChangeEffects { name, discards: true, .. } => {
+                change_of_actors(BACKLOG, with_type("discard", name))
+            }
+            Self::ChangeEffects { name, discards: false, .. } => {
+                change_of_actors(BACKLOG, with_type("retry", name))
+            }
 
             Self::Continue { .. } => change("the holds after a restore", "recovery continue"),
-            Self::Workflows(request) => {
-                change("workflows", format!("workflows {}", request.changing_command()?))
-            }
+            Self::Workflows(request) => Some(Change {
+                subject: "workflows",
+                command: format!("workflows {}", request.changing_command()?),
+                has_actors: !matches!(request, workflows::Request::Release),
+            }),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Carries out an operator's changes to effects.
 
-use super::{Group, add_all, backlog, changed, total};
+use super::{Group, announce, backlog, changed, total};
 use crate::actors::{
     json,
     monitor::{held, held_effects, held_sagas},
@@ -69,7 +69,7 @@ pub(super) async fn retry(
     record: &Record,
     id: Option<Position>,
 ) -> Outcome {
-    add_owners(record, &backlog::effects(system, stats, id, backlog::is_failed).await?);
+    announce_owners(record, &backlog::effects(system, stats, id, backlog::is_failed).await?);
     let count = system.retry_effects(id).await?;
     let output = changed("queued", "effect", id, count, NOT_FAILED)?;
     Ok(Answer { output, note: held(stats), next: None })
@@ -84,7 +84,7 @@ pub(super) async fn discard(
     // Find the effects first, because the discard removes them from the list.
     let is_chosen = |effect: &_| backlog::is_discarded_with_all(stats, effect);
     let chosen = backlog::effects(system, stats, id, is_chosen).await?;
-    add_owners(record, &chosen);
+    announce_owners(record, &chosen);
 
     let workflow_note = workflows::discards::note(stats, &chosen);
     let count = system.discard_effects(id).await?;
@@ -99,13 +99,13 @@ pub(super) async fn delete(
     record: &Record,
     id: Position,
 ) -> Outcome {
-    add_owners(record, &backlog::effects(system, stats, Some(id), |_| false).await?);
+    announce_owners(record, &backlog::effects(system, stats, Some(id), |_| false).await?);
     let count = u64::from(system.delete_effect(id).await?);
     Ok(changed("deleted", "effect", Some(id), count, NOT_PENDING)?.into())
 }
 
-fn add_owners(record: &Record, effects: &[PendingEffect]) {
-    add_all(record, effects.iter().map(|effect| &effect.actor));
+fn announce_owners(record: &Record, effects: &[PendingEffect]) {
+    announce(record, effects.iter().map(|effect| &effect.actor));
 }
 
 /// Answers [`Request::ChangeEffects`].
@@ -176,13 +176,15 @@ async fn change_page(
         if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
     let continues_after = page.last().map(|effect| effect.id).filter(|last| *last < head);
 
+    page.retain(|effect| {
+        effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head
+    });
+    announce_owners(record, &page);
+
     // Each change is an operation of its own. Concurrent ones can be committed in one batch.
     let mut changes = JoinSet::new();
     for effect in &page {
-        if effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head {
-            add_all(record, [&effect.actor]);
-            changes.spawn(change_one(system.clone(), effect.id, discards));
-        }
+        changes.spawn(change_one(system.clone(), effect.id, discards));
     }
 
     let mut changed_ids = BTreeSet::new();

@@ -53,16 +53,9 @@ pub(super) async fn answer(
         format!("{INVALID_REQUEST} ({error}): use the commands of the binary that the replica runs")
     })?;
 
-    if let Some((type_name, key)) = request.actor() {
-        record.add(type_name, key);
-    }
+    record.announce(request.actor());
     let mut answer =
         execute(&group, &record, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
-
-    // A change of several pages may pass over many that have nothing for it.
-    if answer.next.is_some() {
-        record.skip_if_empty();
-    }
 
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
@@ -88,31 +81,27 @@ async fn execute(group: &Group, record: &Record, request: Request) -> Outcome {
         Request::Query(question) => Ok(find::query(system, stats, question).await?.into()),
         Request::Show { type_name, key } => Ok(show(system, stats, &type_name, &key).await?.into()),
         Request::Send(call) => send(group, stats, &call).await,
-        Request::SendTerms { type_name } => {
-            record.skip_if_empty();
-            terms(group, stats, &type_name)
-        }
+        Request::SendTerms { type_name } => terms(group, stats, &type_name),
         Request::SendBatch { type_name, lines } => {
-            record.skip_if_empty();
             send::batch::send(system, group.types, record, type_name, lines).await
         }
 
         Request::Count(doomed) => backlog::describe(system, stats, doomed).await,
         Request::DeleteActor { type_name, key } => delete_actor(system, &type_name, &key).await,
         Request::DeleteType { type_name, count } => {
-            record.add_whole_type(&type_name);
+            record.announce_type(&type_name);
             delete_page(system, stats, type_name, count).await
         }
         Request::EndPauses => Ok(format!("ended pauses: {}\n", system.end_pauses().await?).into()),
         Request::Limits(changes) => limits::change(system, stats, &changes).await,
 
         Request::RetryDeadLetters(id) => {
-            add_all(record, &backlog::receivers(system, stats, id).await?);
+            announce(record, &backlog::receivers(system, stats, id).await?);
             let count = system.retry_dead_letters(id).await?;
             Ok(changed("queued", "dead letter", id, count, NO_LETTER)?.into())
         }
         Request::DiscardDeadLetters(id) => {
-            add_all(record, &backlog::receivers(system, stats, id).await?);
+            announce(record, &backlog::receivers(system, stats, id).await?);
             let count = system.discard_dead_letters(id).await?;
             Ok(changed("discarded", "dead letter", id, count, NO_LETTER)?.into())
         }
@@ -130,10 +119,8 @@ async fn execute(group: &Group, record: &Record, request: Request) -> Outcome {
     }
 }
 
-fn add_all<'a>(record: &Record, actors: impl IntoIterator<Item = &'a ActorId>) {
-    for actor in actors {
-        record.add(actor.type_name(), actor.key());
-    }
+fn announce<'a>(record: &Record, actors: impl IntoIterator<Item = &'a ActorId>) {
+    record.announce(actors.into_iter().map(|actor| (actor.type_name(), actor.key())));
 }
 
 fn terms(group: &Group, stats: &Stats, type_name: &str) -> Outcome {

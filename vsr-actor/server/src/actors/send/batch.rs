@@ -36,7 +36,7 @@ pub(in crate::actors) async fn send(
 
     let keys = Vec::from_iter(lines.iter().map(|line| line.key.clone()));
     let sendings = prepare(system.clone(), types, type_name.clone(), lines).await?;
-    keys.iter().for_each(|key| record.add(&type_name, key));
+    record.announce(keys.iter().map(|key| (type_name.as_str(), key.as_str())));
 
     // The first poll queues a request, and the group executes those of one client in that order.
     let mut sendings = Vec::from_iter(sendings.into_iter().map(maybe_done));
@@ -45,12 +45,8 @@ pub(in crate::actors) async fn send(
     }
 
     let mut fates = Vec::new();
-    for (key, sending) in keys.iter().zip(sendings) {
-        let outcome = finish(sending).await;
-        if outcome.as_ref().is_err_and(SendError::has_changed_nothing) {
-            record.remove(&type_name, key);
-        }
-        fates.push(fate(outcome));
+    for sending in sendings {
+        fates.push(fate(finish(sending).await));
     }
     Ok(serde_json::to_string(&fates)?.into())
 }
@@ -82,28 +78,23 @@ async fn finish(mut sending: MaybeDone<Sending>) -> Result<String, SendError> {
 }
 
 fn fate(outcome: Result<String, SendError>) -> Fate {
-    let error = match outcome {
-        Ok(reply) => return refusal_in(&reply).map_or(Fate::Handled, Fate::Refused),
-        Err(error) => error,
-    };
-
-    match &error {
-        SendError::Call(cause) if is_temporary(cause) => {
-            let reason = ErrorChain(cause).to_string();
-            if error.has_changed_nothing() {
-                Fate::Postponed(reason)
-            } else {
-                Fate::Unknown(reason)
-            }
+    match outcome {
+        Ok(reply) | Err(SendError::Reply { start: reply, .. }) => {
+            refusal_in(&reply).map_or(Fate::Handled, Fate::Refused)
         }
-        _ => Fate::Failed(error.to_string()),
+        Err(SendError::Call(error)) if is_temporary(&error) => {
+            let reason = ErrorChain(&error).to_string();
+            let is_certain = error.outcome() == vsr_actor::Outcome::NotExecuted;
+            if is_certain { Fate::Postponed(reason) } else { Fate::Unknown(reason) }
+        }
+        Err(error) => Fate::Failed(error.to_string()),
     }
 }
 
 /// Returns the `Err` of a reply that is a `Result`.
 fn refusal_in(reply: &str) -> Option<String> {
-    let value = reply.strip_prefix(r#"{"Err":"#)?.strip_suffix('}')?;
-    Some(at_most(value, REFUSAL_CHARS_MAX))
+    let value = reply.strip_prefix(r#"{"Err":"#)?;
+    Some(at_most(value.strip_suffix('}').unwrap_or(value), REFUSAL_CHARS_MAX))
 }
 
 fn is_temporary(error: &ActorError) -> bool {

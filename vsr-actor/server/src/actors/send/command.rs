@@ -3,6 +3,7 @@
 use super::{
     Types,
     checking::{self, Checked},
+    pace::Pace,
 };
 use crate::{
     AdminClient, Program,
@@ -11,7 +12,7 @@ use crate::{
         json,
         protocol::{
             Request,
-            send::{BATCH_LINES_MAX, Fate, Line, Terms},
+            send::{Fate, Line, Terms},
         },
         table::count,
     },
@@ -20,7 +21,7 @@ use crate::{
     progress,
 };
 use std::{collections::HashMap, error::Error, io, path::Path, process::ExitCode, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A batch ends with the line that takes it to this size.
 const BATCH_BYTES: usize = 512 << 10;
@@ -28,6 +29,11 @@ const BATCH_BYTES: usize = 512 << 10;
 /// How long the command tries again while no line gets through, as in a failover or an overload.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A batch is safe to send again, so the command need not wait long for a replica that may have lost its power.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(in crate::actors) struct SendFile<'a> {
     pub(in crate::actors) type_name: &'a str,
@@ -92,27 +98,41 @@ struct Sender<'a> {
     client: AdminClient,
     type_name: &'a str,
     totals: Totals,
+    pace: Pace,
     /// Why it has last waited.
     obstacle: String,
 }
 
 impl<'a> Sender<'a> {
     fn new(program: &'a Program, client: AdminClient, type_name: &'a str) -> Self {
-        Self { program, client, type_name, totals: Totals::default(), obstacle: String::new() }
+        Self {
+            program,
+            client,
+            type_name,
+            totals: Totals::default(),
+            pace: Pace::new(),
+            obstacle: String::new(),
+        }
     }
 
     async fn send_all(&mut self, checked: Checked) -> Result<(), Box<dyn Error>> {
         let advance = progress::items(checked.count);
         let mut lines = checked.into_lines();
+        let mut unreported = 0;
+        let mut reported_at = Instant::now();
+
         loop {
-            let batch = next_batch(&mut lines)?;
-            let size = batch.len();
-            if size == 0 {
+            let batch = next_batch(&mut lines, self.pace.lines)?;
+            if batch.is_empty() {
                 return Ok(());
             }
 
+            unreported += batch.len();
             self.send_batch(batch).await?;
-            advance(size);
+            if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                advance(std::mem::take(&mut unreported));
+                reported_at = Instant::now();
+            }
         }
     }
 
@@ -140,9 +160,12 @@ impl<'a> Sender<'a> {
         }
     }
 
-    async fn ask(&self, lines: &[Line]) -> Result<Vec<Fate>, Box<dyn Error>> {
+    async fn ask(&mut self, lines: &[Line]) -> Result<Vec<Fate>, Box<dyn Error>> {
         let request = Request::SendBatch { type_name: self.type_name.into(), lines: lines.into() };
-        let answer = ask(self.program, &self.client, &request).await?;
+        let begun = Instant::now();
+        let answer = timeout(ANSWER_TIMEOUT, ask(self.program, &self.client, &request)).await;
+        let answer = answer.map_err(|_| "the replica does not answer")??;
+        self.pace.observe(begun.elapsed());
 
         let fates: Vec<Fate> = serde_json::from_str(&answer.output)?;
         if fates.len() != lines.len() {
@@ -160,10 +183,13 @@ impl<'a> Sender<'a> {
     }
 }
 
-fn next_batch(lines: &mut impl Iterator<Item = io::Result<Line>>) -> io::Result<Vec<Line>> {
+fn next_batch(
+    lines: &mut impl Iterator<Item = io::Result<Line>>,
+    size: usize,
+) -> io::Result<Vec<Line>> {
     let mut batch = Vec::new();
     let mut bytes = 0;
-    while batch.len() < BATCH_LINES_MAX
+    while batch.len() < size
         && bytes < BATCH_BYTES
         && let Some(line) = lines.next().transpose()?
     {

@@ -3,6 +3,7 @@
 pub(super) mod batch;
 mod checking;
 mod command;
+mod pace;
 
 pub(super) use command::SendFile;
 
@@ -34,14 +35,12 @@ type ParsedCall = Option<Result<Sending, String>>;
 pub(super) enum SendError {
     #[error("{}", failed(.0, .0.outcome()))]
     Call(ActorError),
-    #[error("the message was handled, but its reply is no JSON: {0}")]
-    Reply(serde_json::Error),
-}
-
-impl SendError {
-    fn has_changed_nothing(&self) -> bool {
-        matches!(self, Self::Call(error) if error.outcome() == Outcome::NotExecuted)
-    }
+    #[error("the message was handled, but its reply is no JSON: {error}")]
+    Reply {
+        error: serde_json::Error,
+        /// The JSON before the error, which shows whether the reply is an `Err`.
+        start: String,
+    },
 }
 
 /// Checks a message for one type without sending it.
@@ -149,7 +148,14 @@ fn request<A: Actor, R: Serialize + DeserializeOwned>(
 ) -> Sending {
     Box::pin(async move {
         let reply = actor.request_as::<R>(message).await.map_err(SendError::Call)?;
-        serde_json::to_string(&reply).map_err(SendError::Reply)
+
+        let mut bytes = Vec::new();
+        let written = serde_json::to_writer(&mut bytes, &reply);
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        match written {
+            Ok(()) => Ok(text),
+            Err(error) => Err(SendError::Reply { error, start: text }),
+        }
     })
 }
 

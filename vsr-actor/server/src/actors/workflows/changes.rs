@@ -53,7 +53,7 @@ pub(super) async fn change(
             }
             ("requested the cancellation of", cancellation_note(&before).map(Into::into))
         }
-        Change::Question => return questions::raise(system, record, name, key).await,
+        Change::Question => return questions::raise(system, name, key).await,
         Change::Answer(reply) => {
             let answer = answer_of(reply)?.with_author(record.operator.to_string());
             system.answer_saga(name, key, answer).await?;
@@ -193,7 +193,7 @@ pub(super) async fn retry_page(
     let (page, last) = candidates(system, &name, after.as_deref(), true).await?;
 
     let mut output = String::new();
-    let mut retries = JoinSet::new();
+    let mut keys = Vec::new();
     for info in page {
         if info.question.is_some() {
             output += &format!("skipped {}: it asks a question\n", json::word(&info.key));
@@ -203,11 +203,16 @@ pub(super) async fn retry_page(
                 json::word(&info.key)
             );
         } else if needs_operator(&info) {
-            record.add(&name, &info.key);
-            let system = system.clone();
-            let name = name.clone();
-            retries.spawn(async move { system.retry_workflow(&name, &info.key).await });
+            keys.push(info.key);
         }
+    }
+    record.announce(keys.iter().map(|key| (name.as_str(), key.as_str())));
+
+    let mut retries = JoinSet::new();
+    for key in keys {
+        let system = system.clone();
+        let name = name.clone();
+        retries.spawn(async move { system.retry_workflow(&name, &key).await });
     }
     for retried in retries.join_all().await {
         count += usize::from(retried?);

@@ -21,13 +21,16 @@ pub(super) async fn resolve_page(
     let cursor = after.map(|cursor| cursor.parse()).transpose()?;
     let page = system.workflows_needing_operator(&name, cursor).await?;
 
+    let mut losses = page.rows;
+    losses.retain(|info| !is_unfinished(info) && info.possible_loss.is_some());
+    record.announce(losses.iter().map(|info| (name.as_str(), info.key.as_str())));
+
     let mut output = String::new();
     let mut changes = JoinSet::new();
-    for info in page.rows.into_iter().filter(|info| !is_unfinished(info)) {
-        let Some(reason) = &info.possible_loss else { continue };
+    for info in losses {
+        let reason = info.possible_loss.as_deref().unwrap_or_default();
         output += &format!("{}: {}\n", json::word(&info.key), json::harmless(reason));
 
-        record.add(&name, &info.key);
         let system = system.clone();
         let name = name.clone();
         let note = note.clone();

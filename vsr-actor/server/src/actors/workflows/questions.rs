@@ -7,7 +7,6 @@ use crate::actors::{
     protocol::{Answer, Outcome},
     table::{self, columns, or_null, time},
 };
-use crate::auth::Record;
 use std::time::{Duration, UNIX_EPOCH};
 use vsr_actor::actors::{
     ActorSystem, Stats,
@@ -114,9 +113,8 @@ fn describe_recorded(entry: &TimelineEntry) -> String {
     format!("{}: {}{outcome}", describe(entry), entry.status)
 }
 
-pub(super) async fn raise(system: &ActorSystem, record: &Record, name: &str, key: &str) -> Outcome {
+pub(super) async fn raise(system: &ActorSystem, name: &str, key: &str) -> Outcome {
     let asking = system.question_saga(name, key).await?;
-    asking.iter().for_each(|saga| record.add(saga.type_name(), saga.key()));
     if asking.is_empty() {
         return Err("neither this workflow nor a child of it is an unfinished saga from before a restore: see `workflows show`".into());
     }

@@ -20,8 +20,7 @@ use crate::{
     },
     auth::Record,
 };
-use std::sync::Arc;
-use tokio::task::JoinSet;
+use futures_util::future::join_all;
 use vsr_actor::{
     ErrorChain,
     actors::{
@@ -37,8 +36,15 @@ use vsr_actor::{
 enum Miss {
     Skipped(&'static str),
     Failed(String),
-    /// It may have been changed.
-    Unknown(String),
+}
+
+impl Miss {
+    fn add_to(self, report: &mut BatchReport, key: String) {
+        match self {
+            Self::Skipped(reason) => report.skipped.entry(reason.into()).or_default().push(key),
+            Self::Failed(error) => report.failed.entry(error).or_default().push(key),
+        }
+    }
 }
 
 impl From<ActorError> for Miss {
@@ -48,7 +54,7 @@ impl From<ActorError> for Miss {
             ActorError::Failed(Failure::NoWorkflow) => Self::Skipped(GONE),
             ActorError::Failed(Failure::WorkflowEnded) => Self::Skipped(ENDED),
             _ if error.outcome() == vsr_actor::Outcome::NotExecuted => Self::Failed(text),
-            _ => Self::Unknown(format!("may have been changed: {text}")),
+            _ => Self::Failed(format!("may have been changed: {text}")),
         }
     }
 }
@@ -57,7 +63,7 @@ impl From<SendError> for Miss {
     fn from(error: SendError) -> Self {
         match error {
             SendError::Call(error) => error.into(),
-            SendError::Reply(_) => Self::Unknown(error.to_string()),
+            SendError::Reply { .. } => Self::Failed(error.to_string()),
         }
     }
 }
@@ -83,48 +89,41 @@ pub(in crate::actors::workflows) async fn apply(
         .into());
     }
 
-    let batch = Arc::new(Batch {
-        system: system.clone(),
-        types,
-        author: record.operator.to_string(),
-        change,
-    });
-    let mut changes = JoinSet::new();
-    record.skip_if_empty();
-    for target in targets {
-        record.add(&batch.change.name, &target.key);
-        let batch = batch.clone();
-        changes.spawn(async move { (batch.apply_to(&target).await, target.key) });
+    let batch =
+        Batch { system: system.clone(), types, author: record.operator.to_string(), change };
+    let mut report = BatchReport::default();
+
+    let checks = join_all(targets.iter().map(|target| batch.check(target))).await;
+    let mut checked = Vec::new();
+    for (target, check) in targets.into_iter().zip(checks) {
+        match check {
+            Ok(timeline) => checked.push((target, timeline)),
+            Err(miss) => miss.add_to(&mut report, target.key),
+        }
     }
 
-    let mut report = BatchReport::default();
-    for (result, key) in changes.join_all().await {
-        if let Err(Miss::Skipped(_) | Miss::Failed(_)) = result {
-            record.remove(&batch.change.name, &key);
-        }
+    let name = batch.change.name.as_str();
+    record.announce(checked.iter().map(|(target, _)| (name, target.key.as_str())));
+    let changes = checked.iter().map(|(target, timeline)| batch.apply_to(target, timeline));
+    let results = join_all(changes).await;
+
+    for ((target, _), result) in checked.into_iter().zip(results) {
         match result {
             Ok(()) => report.done += 1,
-            Err(Miss::Skipped(reason)) => {
-                report.skipped.entry(reason.into()).or_default().push(key)
-            }
-            Err(Miss::Failed(error) | Miss::Unknown(error)) => {
-                report.failed.entry(error).or_default().push(key)
-            }
+            Err(miss) => miss.add_to(&mut report, target.key),
         }
     }
     Ok(serde_json::to_string(&report)?.into())
 }
 
 impl Batch {
-    async fn apply_to(&self, target: &Target) -> Result<(), Miss> {
-        let timeline = self.check(target).await?;
-
+    async fn apply_to(&self, target: &Target, timeline: &Timeline) -> Result<(), Miss> {
         match &self.change.action {
             BulkAction::AnswerRetry { note } => {
-                self.answer(target, &timeline, Choice::Retry, note).await
+                self.answer(target, timeline, Choice::Retry, note).await
             }
             BulkAction::AnswerCatchUp { note } => {
-                self.answer(target, &timeline, Choice::CatchUp, note).await
+                self.answer(target, timeline, Choice::CatchUp, note).await
             }
             BulkAction::Question => self.question(&target.key).await,
             BulkAction::Cancel => self.cancel(&target.key).await,
@@ -136,9 +135,6 @@ impl Batch {
                 let name = &self.change.name;
                 let is_resolved = self.system.resolve_workflow(name, &target.key, note).await?;
                 is_resolved.then_some(()).ok_or(Miss::Skipped(NO_LOSS))
-            }
-            BulkAction::Signal { .. } if target.signal_wait != timeline.signal_wait => {
-                Err(Miss::Skipped("waits for another signal by now"))
             }
             BulkAction::Signal { value, idempotency_key } => {
                 self.signal(&target.key, value, idempotency_key).await
@@ -156,6 +152,10 @@ impl Batch {
 
         if let Some(reason) = action.reason_to_skip(&timeline) {
             return Err(Miss::Skipped(reason));
+        }
+        if matches!(action, BulkAction::Signal { .. }) && target.signal_wait != timeline.signal_wait
+        {
+            return Err(Miss::Skipped("waits for another signal by now"));
         }
         if !filter.takes(&timeline.info) {
             return Err(Miss::Skipped("no longer matches the filter"));

@@ -35,8 +35,8 @@ const EXAMPLES_MAX: usize = 5;
 const ALL_SKIPPED: &str = "no saga continues, because none of those that ask can take this answer. `workflows attention` \
     lists them, and `workflows show TYPE KEY` prints the answers that each takes";
 
-const ALL_MISSING: &str = "no workflow has any of these keys: check the type, and that the file has one key on \
-    each line, or JSON objects with the field `key`";
+const SOME_MISSING: &str = "some keys in the file belong to no workflow: check the type, and that the file has no \
+    header and no further columns. A workflow may also have expired";
 
 const REPEAT: &str = "A repeat changes no workflow twice, and selects those that match by then";
 
@@ -86,20 +86,29 @@ impl BulkCommand {
             {
                 return Err(ALL_SKIPPED.into());
             }
-            if plan.selected.count == 0 && plan.skipped.0.keys().eq([MISSING]) {
-                return Err(ALL_MISSING.into());
-            }
-            if plan.selected.count == 0 {
-                print("no workflow to change\n");
-                return Ok(());
-            }
 
-            print(&plan.describe());
-            if !self.is_confirmed {
-                confirm()?;
-            }
-            self.carry_out(program, client, plan).await
+            let has_missing = plan.skipped.0.contains_key(MISSING);
+            self.confirm_and_change(program, client, plan).await?;
+            if has_missing { Err(SOME_MISSING.into()) } else { Ok(()) }
         })
+    }
+
+    async fn confirm_and_change(
+        &self,
+        program: &Program,
+        client: &AdminClient,
+        plan: Plan,
+    ) -> Result<(), Box<dyn Error>> {
+        if plan.selected.count == 0 {
+            print("no workflow to change\n");
+            return Ok(());
+        }
+
+        print(&plan.describe());
+        if !self.is_confirmed {
+            confirm()?;
+        }
+        self.carry_out(program, client, plan).await
     }
 
     fn change_of(&self, name: &str) -> BulkChange {

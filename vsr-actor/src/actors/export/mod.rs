@@ -1,6 +1,8 @@
 //! Reads all actors of a backup, and shows their values as JSON with the types of this binary. `vsr-server` writes the
 //! files of an export from that.
 
+mod replies;
+
 use super::{
     handler::{
         loading::read,
@@ -8,12 +10,13 @@ use super::{
     },
     machine::Actors,
     model::{
-        Actor, ActorId, Encoded,
+        Actor, ActorId, Encoded, Failure,
         actor::{VisitValue, WorkflowValue},
         ask::AskHeader,
         value::{decode, decode_whole},
+        workflow::is_internal,
     },
-    state::{State, key_tables, record::ActorRecord, versions::Versions},
+    state::{DeadLetter, Envelope, State, key_tables, record::ActorRecord, versions::Versions},
     workflow_data::{
         journal::{Entry, MILLISECOND, entries},
         outline::is_whole,
@@ -25,6 +28,7 @@ use super::{
     },
 };
 use crate::{Backup, PayloadError, ReplicaError, encoding::on_disk::Failed, util::caught};
+use replies::Replies;
 use serde::Serialize;
 use std::{collections::BTreeMap, io, path::Path};
 
@@ -49,10 +53,17 @@ pub struct Workflow {
     pub input: Option<Value>,
     pub state: Option<Value>,
     pub output: Option<Value>,
-    pub steps: Vec<TimelineEntry>,
+    pub steps: Vec<Step>,
     /// An ended workflow keeps only its latest steps and answers.
     pub has_all_steps: bool,
     pub answers: Vec<Answer>,
+}
+
+#[derive(Debug)]
+pub struct Step {
+    pub entry: TimelineEntry,
+    /// For a saga's call that has run: whether it has changed its actor or emitted anything.
+    pub has_changed: Option<bool>,
 }
 
 /// What an operator has told a workflow.
@@ -66,12 +77,14 @@ pub struct Answer {
     pub author: Option<String>,
 }
 
-/// A message that is queued, or is a dead letter. Any money in it is in no actor's state.
+/// A message that is queued, or is a dead letter.
 #[derive(Debug)]
 pub struct Undelivered<'a> {
     pub to: &'a ActorId,
     pub from: Option<&'a ActorId>,
     pub message: Value,
+    /// The outcome of the receiver's question, if the message follows one.
+    pub answer: Option<Result<Encoded, Failure>>,
     /// Why it is a dead letter.
     pub failure: Option<&'a str>,
 }
@@ -103,7 +116,8 @@ pub fn read_backup<T: ActorTypes, const VERSION: u32>(
 
     Actors::<T, VERSION>::visit_records(file, progress, &mut |state, records| {
         let versions = state.head.versions(VERSION, state.head.version);
-        Reader { types: &types, state, versions }.read(records, sink)
+        let replies = Replies::queued_in(state);
+        Reader { types: &types, state, versions, replies }.read(records, sink)
     })
 }
 
@@ -177,6 +191,7 @@ struct Reader<'a> {
     /// It may lack the actors.
     state: &'a State,
     versions: Versions,
+    replies: Replies<'a>,
 }
 
 impl Reader<'_> {
@@ -239,6 +254,7 @@ impl Reader<'_> {
         let is_expired = stored.safeguards.key_kept_since.is_some();
         // Only a saga has a timeline after its expiry. Any other key that stays taken gets the same, with an unknown status.
         stored.safeguards.declared.is_saga |= is_expired;
+        self.replies.add_to(id, &mut stored);
 
         let Some(Timeline { info, input, entries: steps, .. }) = Timeline::of(id.key(), &stored)
         else {
@@ -252,12 +268,14 @@ impl Reader<'_> {
         // A deploy may change the type of an output that only expired sagas have. That output then counts as gone.
         let is_gone = |output: &Value| is_expired && matches!(output, Value::Unreadable { .. });
 
+        let step = |entry: TimelineEntry| Step { has_changed: entry.has_changed, entry };
+
         Ok(Some(Workflow {
             is_expired,
             input: input.map(|input| show(WorkflowValue::Input, &input)),
             state: info.state.as_ref().map(|state| show(WorkflowValue::State, state)),
             output: output.filter(|output| !is_gone(output)),
-            steps,
+            steps: steps.into_iter().map(step).collect(),
             has_all_steps: stored.progress.is_unfinished() || is_whole(&journal, has_seed),
             answers: answers(journal, info.started_at),
             info,
@@ -273,25 +291,41 @@ impl Reader<'_> {
     fn read_undelivered(&self, sink: &mut dyn Sink) -> io::Result<()> {
         let head = &self.state.head;
         let parked = head.waiting.messages.iter().map(|(_, parked)| &parked.envelope);
-        for envelope in parked.chain(head.queue.iter().map(|(_, envelope)| envelope)) {
-            let message = self.message(&envelope.to, &envelope.message);
-            let from = envelope.from.as_ref();
-            sink.undelivered(Undelivered { to: &envelope.to, from, message, failure: None })?;
+        for Envelope { to, from, message, .. } in
+            parked.chain(head.queue.iter().map(|(_, envelope)| envelope))
+        {
+            if !self.is_in_steps(to, from.as_ref(), message) {
+                sink.undelivered(self.undelivered(to, from.as_ref(), message))?;
+            }
         }
 
-        for (_, letter) in head.dead_letters.iter() {
-            let message = self.message(&letter.to, &letter.message);
-            let from = letter.from.as_ref();
-            let failure = Some(letter.reason.as_str());
-            sink.undelivered(Undelivered { to: &letter.to, from, message, failure })?;
+        for (_, DeadLetter { to, from, message, reason, .. }) in head.dead_letters.iter() {
+            let letter = self.undelivered(to, from.as_ref(), message);
+            sink.undelivered(Undelivered { failure: Some(reason), ..letter })?;
         }
         Ok(())
     }
 
-    fn message(&self, to: &ActorId, message: &[u8]) -> Value {
-        let (_, message) = AskHeader::split(message);
+    /// Whether a message is a workflow's call, or only keeps its journal. A sum must not find those twice.
+    fn is_in_steps(&self, to: &ActorId, from: Option<&ActorId>, message: &[u8]) -> bool {
+        let is_workflow =
+            |actor: &ActorId| self.state.head.workflows.contains_key(&actor.type_name);
+        let asks = AskHeader::split(message).0.is_some_and(|header| header.then(true).is_some());
+        asks && from.is_some_and(is_workflow) || is_workflow(to) && is_internal(message)
+    }
+
+    fn undelivered<'a>(
+        &self,
+        to: &'a ActorId,
+        from: Option<&'a ActorId>,
+        message: &[u8],
+    ) -> Undelivered<'a> {
+        let (header, message) = AskHeader::split(message);
         let own = self.types.0.get(to.type_name());
-        value_of(message, || own.map_or(Ok(None), |own| (own.message)(message)))
+        let message = value_of(message, || own.map_or(Ok(None), |own| (own.message)(message)));
+
+        let answer = header.and_then(|header| header.outcome().cloned());
+        Undelivered { to, from, message, answer, failure: None }
     }
 }
 
