@@ -4,10 +4,8 @@
 
 use super::Operator;
 use crate::actors::word;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
-};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const RECORD_TARGET: &str = "vsr::operators";
 
@@ -17,7 +15,7 @@ const KEY_BYTES_PER_LINE: usize = 4 << 10;
 /// Describes a request that may change something.
 #[derive(Debug)]
 pub(crate) struct Change {
-    /// Completes "an operator changes".
+    /// Completes "an operator is changing".
     pub(crate) subject: &'static str,
     /// As an operator would type it, without keys and payloads.
     pub(crate) command: String,
@@ -25,17 +23,24 @@ pub(crate) struct Change {
     pub(crate) has_actors: bool,
 }
 
-/// One request of an operator. A change that has not succeeded when this is dropped gets a further line.
+/// One request of an operator. The end of a change is logged when this is dropped, and so also after a timeout.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) operator: Operator,
     change: Option<Change>,
-    awaits_success: AtomicBool,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    is_announced: bool,
+    has_succeeded: bool,
+    outcome: Option<String>,
 }
 
 impl Record {
     pub(crate) fn begin(operator: Operator, change: Option<Change>) -> Self {
-        let record = Self { operator, change, awaits_success: false.into() };
+        let record = Self { operator, change, progress: Mutex::default() };
         if record.change.as_ref().is_some_and(|change| !change.has_actors) {
             record.log(None);
         }
@@ -53,24 +58,35 @@ impl Record {
         self.log(Some(&format!("{}: all", word(type_name))));
     }
 
+    /// Adds what the operator was told. It must have no payload.
+    pub(crate) fn set_outcome(&self, outcome: &str) {
+        self.progress.lock().outcome = Some(outcome.into());
+    }
+
     pub(crate) fn succeed(&self) {
-        self.awaits_success.store(false, Relaxed);
+        self.progress.lock().has_succeeded = true;
     }
 
     fn log(&self, actors: Option<&str>) {
         let Some(Change { subject, command, .. }) = &self.change else { return };
         let operator = self.operator.to_string();
-        tracing::info!(target: RECORD_TARGET, command, actors, operator, "an operator changes {subject}");
-        self.awaits_success.store(true, Relaxed);
+        tracing::info!(target: RECORD_TARGET, command, actors, operator, "an operator is changing {subject}");
+        self.progress.lock().is_announced = true;
     }
 }
 
 impl Drop for Record {
     fn drop(&mut self) {
-        if let Some(Change { command, .. }) = &self.change
-            && self.awaits_success.load(Relaxed)
-        {
-            let operator = self.operator.to_string();
+        let Some(Change { subject, command, .. }) = &self.change else { return };
+        let Progress { is_announced, has_succeeded, outcome } = self.progress.get_mut();
+        if !*is_announced && outcome.is_none() {
+            return;
+        }
+
+        let operator = self.operator.to_string();
+        if *has_succeeded {
+            tracing::info!(target: RECORD_TARGET, command, outcome, operator, "an operator has changed {subject}");
+        } else {
             tracing::info!(target: RECORD_TARGET, command, operator, "an operator's change has failed, or its outcome is unknown");
         }
     }

@@ -10,7 +10,8 @@ fn assert_recorded(books: &Books, line: &str, command: &str, actors: &str) {
     let before = replica.output().len();
     books.command(line);
 
-    let parts = ["an operator changes", "ada (name not verified) from 127.0.0.1", command, actors];
+    let parts =
+        ["an operator is changing", "ada (name not verified) from 127.0.0.1", command, actors];
     until(|| {
         let log = replica.output().split_off(before);
         let is_recorded = log.lines().any(|line| parts.iter().all(|part| line.contains(part)));
@@ -128,10 +129,11 @@ fn reads_leave_no_record_and_members_and_own_routes_do() {
     await_output(&[replica], "members promote 7");
 
     let log = replica.output();
-    let records = Vec::from_iter(log.lines().filter(|line| line.contains("an operator changes")));
+    let records =
+        Vec::from_iter(log.lines().filter(|line| line.contains("an operator is changing")));
     let [own, members] = records[..] else { panic!("{log}") };
     assert!(own.contains("POST /own") && own.contains("bob ("), "{own}");
-    assert!(members.contains("changes the members") && members.contains("ada ("), "{members}");
+    assert!(members.contains("changing the members") && members.contains("ada ("), "{members}");
     assert_no_payloads(&books);
 }
 

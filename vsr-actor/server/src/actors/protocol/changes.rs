@@ -92,6 +92,22 @@ impl Request {
         }
     }
 
+    /// Whether the last line of its answer says what was changed, and cannot quote a message or a reply.
+    pub(in crate::actors) fn has_summary(&self) -> bool {
+        use workflows::Request::{ChangeBatch, Update};
+
+        match self {
+            Self::Send(_) | Self::SendTerms { .. } | Self::SendBatch { .. } | Self::Limits(_) => {
+                false
+            }
+            Self::Workflows(Update { .. }) => false,
+            Self::Workflows(ChangeBatch { change, .. }) => {
+                !matches!(change.action, BulkAction::Signal { .. })
+            }
+            _ => true,
+        }
+    }
+
     /// Returns the type and the key of the actor that a change names.
     pub(in crate::actors) fn actor(&self) -> Option<(&str, &str)> {
         use workflows::Request::{Change, Signal, Update};

@@ -10,7 +10,8 @@ pub(super) mod workflows;
 pub(super) use changes::change_in;
 pub(super) use find::{Question, Search};
 
-use super::{json, send::Call};
+use super::json;
+use send::Call;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
 use vsr_actor::actors::{Position, Stats};

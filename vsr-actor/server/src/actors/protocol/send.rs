@@ -1,10 +1,19 @@
-//! The types with which `actors send --from` sends the lines of a file.
+//! The types with which `actors send` sends one message, or the lines of a file.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The most lines of one request.
 pub(crate) const BATCH_LINES_MAX: usize = 1000;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Call {
+    pub(crate) type_name: String,
+    pub(crate) key: String,
+    pub(crate) message: String,
+    pub(crate) idempotency_key: Option<String>,
+}
 
 /// What the command must know about the group to check its file.
 #[derive(Debug, Serialize, Deserialize)]

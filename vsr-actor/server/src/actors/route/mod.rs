@@ -54,8 +54,17 @@ pub(super) async fn answer(
     })?;
 
     record.announce(request.actor());
+    let has_summary = request.has_summary();
     let mut answer =
         execute(&group, &record, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+
+    // A change of several pages has its total on the last one.
+    if has_summary
+        && answer.next.is_none()
+        && let Some(summary) = answer.output.lines().take_while(|line| !line.is_empty()).last()
+    {
+        record.set_outcome(summary);
+    }
 
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())

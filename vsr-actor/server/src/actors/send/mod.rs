@@ -7,23 +7,15 @@ mod pace;
 
 pub(super) use command::SendFile;
 
+pub(super) use super::protocol::send::Call;
 use crate::replica::BoxFuture;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
 use vsr_actor::{
     ErrorChain, Outcome,
     actors::{
         Actor, ActorError, ActorRef, ActorSystem, ActorTypes, Encoded, VisitActor, VisitReply, json,
     },
 };
-
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Call {
-    pub(super) type_name: String,
-    pub(super) key: String,
-    pub(super) message: String,
-    pub(super) idempotency_key: Option<String>,
-}
 
 /// Sends a message once it is polled, and returns the reply as JSON.
 pub(super) type Sending = BoxFuture<'static, Result<String, SendError>>;
