@@ -266,6 +266,25 @@ fn the_sagas_in_the_backups_finish_with_their_keys() {
 }
 
 #[test]
+fn the_backups_of_all_releases_are_exported_and_say_which_calls_have_changed_their_actors() {
+    let directory = vsr_test_support::Directory::default();
+    for release in RELEASES {
+        let export = format!("export --from {} --to {release}", fixture(release, "backup.bin"));
+        Process::spawn(&mut command(CURRENT, &export, &directory), &directory).await_success();
+
+        let orders = fs::read_to_string(directory.join(release).join("order.jsonl")).unwrap();
+        let orders = orders.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let running = Vec::from_iter(orders.filter(|order| order["status"] == "running"));
+
+        assert!(!running.is_empty(), "{release}");
+        for order in running {
+            let has_reserved = order["steps"][0]["changed"] == true;
+            assert!(has_reserved && order["input"]["product"].is_string(), "{release}: {order}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "needs the binaries of the release: see tests/fixtures/README.md"]
 fn write_the_fixtures() {
     const CENTURY: u64 = 36_500 * 86_400;

@@ -12,7 +12,10 @@ use super::{
         Actor, ActorError, ActorId, ActorLimits, DiskLimits, Failure, Position, Publish,
         command::Command, limits::check_key, value::decode,
     },
-    state::{DeadLetter, effects::PendingEffect, events::Filter, history::awaits_jump},
+    state::{
+        DeadLetter, effects::PendingEffect, events::Filter, history::awaits_jump,
+        idempotency::scoped,
+    },
     wire::{
         overview::{ActorOverview, StoredActor},
         read::{Read, ReadAnswer},
@@ -199,6 +202,19 @@ impl ActorSystem {
         check_key(key)?;
         let actor = ActorId { key: key.into(), type_name: type_name.into() };
         read!(self, Read::Overview(actor), ReadAnswer::Overview(overview) => *overview)
+    }
+
+    /// For `vsr-server`: whether a call with this idempotency key would only get its first reply again.
+    #[doc(hidden)]
+    pub async fn has_stored_reply(
+        &self,
+        type_name: &str,
+        key: &str,
+        idempotency_key: &str,
+    ) -> Result<bool, ActorError> {
+        let actor = ActorId { key: key.into(), type_name: type_name.into() };
+        let read = Read::Reply(scoped(&actor, idempotency_key));
+        read!(self, read, ReadAnswer::Reply(reply) => reply.is_some_and(|reply| reply.is_ok()))
     }
 
     /// Returns the next page of dead letters behind the one with the id `after`. It is empty at the end.

@@ -13,6 +13,7 @@ use super::{
         Actor, ActorId, Encoded, Failure,
         actor::{VisitValue, WorkflowValue},
         ask::AskHeader,
+        losses::decode_received,
         value::{decode, decode_whole},
         workflow::is_internal,
     },
@@ -29,7 +30,7 @@ use super::{
 };
 use crate::{Backup, PayloadError, ReplicaError, encoding::on_disk::Failed, util::caught};
 use replies::Replies;
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, io, path::Path};
 
 const UNKNOWN_TYPE: &str = "this binary has no such actor type";
@@ -62,7 +63,7 @@ pub struct Workflow {
 #[derive(Debug)]
 pub struct Step {
     pub entry: TimelineEntry,
-    /// For a saga's call that has run: whether it has changed its actor or emitted anything.
+    /// For a call that has run: whether it has changed its actor or emitted anything.
     pub has_changed: Option<bool>,
 }
 
@@ -128,8 +129,8 @@ struct Types(BTreeMap<&'static str, Type>);
 struct Type {
     is_workflow: bool,
     state: fn(&ActorRecord<'_>, Versions) -> Shown,
-    message: fn(&[u8]) -> Shown,
-    workflow_value: fn(WorkflowValue, &Encoded) -> Shown,
+    message: fn(&[u8], Versions) -> Shown,
+    workflow_value: fn(WorkflowValue, &Encoded, Versions) -> Shown,
 }
 
 /// `None` if the Rust type is not known.
@@ -140,7 +141,7 @@ impl VisitActor for Types {
         let functions = Type {
             is_workflow: A::IS_WORKFLOW,
             state: show_state::<A>,
-            message: |bytes| to_json(&decode::<A::Message>(bytes).map_err(|error| error.why)?),
+            message: show_message::<A>,
             workflow_value: show_workflow_value::<A>,
         };
         self.0.insert(A::NAME, functions);
@@ -148,32 +149,50 @@ impl VisitActor for Types {
 }
 
 fn show_state<A: Actor>(record: &ActorRecord<'_>, versions: Versions) -> Shown {
-    // Today's type may have replaced a field of a much older backup, and would show a default in its place.
-    if versions.binary.saturating_sub(versions.active) > 1
-        && let Ok((_, Some(field))) = decode_whole::<A>(record.state)
-    {
-        let version = versions.active;
-        return Err(format!("this binary lacks its field `{field}`: use one of version {version}"));
-    }
-    to_json(&read::<A>(record, versions).map_err(|failure| failure.to_string())?)
+    let state = read::<A>(record, versions).map_err(|failure| failure.to_string());
+    to_json(state, record.state, versions)
 }
 
-fn show_workflow_value<A: Actor>(which: WorkflowValue, stored: &Encoded) -> Shown {
-    struct ToJson(Shown);
+fn show_message<A: Actor>(stored: &[u8], versions: Versions) -> Shown {
+    let message = decode_received::<A::Message>(stored, A::MIGRATION).map_err(|error| error.why);
+    to_json(message, stored, versions)
+}
 
-    impl VisitValue for ToJson {
-        fn visit(&mut self, value: Result<impl Serialize, PayloadError>) {
-            self.0 = value.map_err(|error| error.why).and_then(|value| to_json(&value));
+fn show_workflow_value<A: Actor>(
+    which: WorkflowValue,
+    stored: &Encoded,
+    versions: Versions,
+) -> Shown {
+    struct ToJson<'a> {
+        stored: &'a [u8],
+        versions: Versions,
+        shown: Shown,
+    }
+
+    impl VisitValue for ToJson<'_> {
+        fn visit<T: Serialize + DeserializeOwned>(&mut self, value: Result<T, PayloadError>) {
+            self.shown = to_json(value.map_err(|error| error.why), self.stored, self.versions);
         }
     }
 
-    let mut visitor = ToJson(Ok(None));
+    let mut visitor = ToJson { stored, versions, shown: Ok(None) };
     A::__visit_workflow_value(which, stored, &mut visitor);
-    visitor.0
+    visitor.shown
 }
 
-fn to_json(value: &impl Serialize) -> Shown {
-    serde_json::to_string(value).map(Some).map_err(|error| format!("it has no JSON: {error}"))
+/// Shows what this binary has decoded from `stored`.
+fn to_json<T: Serialize + DeserializeOwned>(
+    decoded: Result<T, String>,
+    stored: &[u8],
+    Versions { binary, active, .. }: Versions,
+) -> Shown {
+    // Today's type may have replaced a field of a much older backup, and would show a default in its place.
+    if binary.saturating_sub(active) > 1
+        && let Ok((_, Some(field))) = decode_whole::<T>(stored)
+    {
+        return Err(format!("this binary lacks its field `{field}`: use one of version {active}"));
+    }
+    serde_json::to_string(&decoded?).map(Some).map_err(|error| format!("it has no JSON: {error}"))
 }
 
 /// Runs the application's code on a stored value.
@@ -285,7 +304,9 @@ impl Reader<'_> {
     /// A binary may drop a type of workflow once all its runs have ended, so such a type is no error.
     fn workflow_value(&self, id: &ActorId, which: WorkflowValue, stored: &Encoded) -> Value {
         let own = self.types.0.get(id.type_name());
-        value_of(stored, || own.map_or(Ok(None), |own| (own.workflow_value)(which, stored)))
+        value_of(stored, || {
+            own.map_or(Ok(None), |own| (own.workflow_value)(which, stored, self.versions))
+        })
     }
 
     fn read_undelivered(&self, sink: &mut dyn Sink) -> io::Result<()> {
@@ -322,7 +343,8 @@ impl Reader<'_> {
     ) -> Undelivered<'a> {
         let (header, message) = AskHeader::split(message);
         let own = self.types.0.get(to.type_name());
-        let message = value_of(message, || own.map_or(Ok(None), |own| (own.message)(message)));
+        let message =
+            value_of(message, || own.map_or(Ok(None), |own| (own.message)(message, self.versions)));
 
         let answer = header.and_then(|header| header.outcome().cloned());
         Undelivered { to, from, message, answer, failure: None }

@@ -41,7 +41,7 @@ impl<'a> Replies<'a> {
                 by_workflow.entry(to).or_default().push(reply);
             }
         }
-        Self { by_workflow, now: state.head.time.max(state.head.last_tick) / MILLISECOND }
+        Self { by_workflow, now: state.now() / MILLISECOND }
     }
 
     /// Ends the calls of a workflow that their actors have answered.
@@ -56,7 +56,10 @@ impl<'a> Replies<'a> {
             let Some(place) = place.filter(|_| waiter.run == progress.run) else { continue };
             progress.open.remove(place);
 
-            if let Some(is_unchanged) = is_unchanged.filter(|_| safeguards.declared.is_saga) {
+            // A plain workflow gets `Replied` also for a call that has changed nothing.
+            if let Some(is_unchanged) =
+                is_unchanged.filter(|is_unchanged| *is_unchanged || safeguards.declared.is_saga)
+            {
                 append(&(time, Entry::Repeatable(waiter.id, is_unchanged)), journal);
             }
             append(&(time, Entry::Done(waiter.id, outcome.clone(), Attempts::default())), journal);

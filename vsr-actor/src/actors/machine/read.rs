@@ -98,8 +98,16 @@ impl Read {
                 batch.map(|batch| Ok(ReadAnswer::Events(batch)))
             }
             Self::Reply(key) => {
-                idempotency_key(&state.idempotency_keys, state.below.as_ref(), &key)
-                    .map(|stored| Ok(ReadAnswer::Reply(stored.and_then(Stored::outcome))))
+                // An expired key may stay on disk for long.
+                let now = state.now();
+                let retention = state.head.key_retention(now);
+                let is_kept = move |stored: &Stored| stored.time.saturating_add(retention) > now;
+
+                idempotency_key(&state.idempotency_keys, state.below.as_ref(), &key).map(
+                    move |stored| {
+                        Ok(ReadAnswer::Reply(stored.filter(is_kept).and_then(Stored::outcome)))
+                    },
+                )
             }
             Self::Stats => ready(ReadAnswer::Stats(Box::new(stats()))),
             Self::DeadLetters { after } => {

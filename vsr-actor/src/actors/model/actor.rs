@@ -155,7 +155,7 @@ pub enum WorkflowValue {
 /// Code that takes a decoded value of any type.
 #[doc(hidden)]
 pub trait VisitValue {
-    fn visit(&mut self, value: Result<impl Serialize, PayloadError>);
+    fn visit<T: Serialize + DeserializeOwned>(&mut self, value: Result<T, PayloadError>);
 }
 
 /// Code that needs the Rust type of the reply to one message, such as the server's for JSON.

@@ -43,7 +43,7 @@ impl State {
     }
 
     /// Returns the time as of which records expire.
-    pub(super) fn now(&self) -> u64 {
+    pub(in crate::actors) fn now(&self) -> u64 {
         self.head.time.max(self.head.last_tick)
     }
 

@@ -4,7 +4,9 @@ use super::{
     control::encoded,
     declarations::{OpenQuestion, PlannedOperation},
     error::WorkflowError,
-    journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
+    journal::{
+        Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, is_err, step_key,
+    },
     lost_run::LostRun,
     question::{Choice, Doubt, OperatorAnswer, Question, QuestionKind},
     standing::Standing,
@@ -217,6 +219,10 @@ impl Reader {
         line.ended_at = Some(time);
         line.attempts = attempts.count;
         line.has_failed = outcome.is_err();
+        if kind == Kind::Call {
+            // Plain workflows and the sagas of 0.1.6 note this for few calls, so the reply stands in.
+            line.has_changed.get_or_insert(outcome.as_ref().is_ok_and(|reply| !is_err(reply)));
+        }
 
         line.status = match &outcome {
             _ if line.is_dropped => TimelineStatus::Dropped,

@@ -51,7 +51,7 @@ pub struct TimelineEntry {
     pub role: Option<Role>,
     /// Whether it is an undoable or irreversible operation that was or may have been done, and is not undone.
     pub stands: bool,
-    /// For a call whose journal says so: whether it has changed its actor or emitted anything.
+    /// For a call that has its reply: whether it has changed its actor or emitted anything.
     #[serde(skip)]
     pub(in crate::actors) has_changed: Option<bool>,
 }

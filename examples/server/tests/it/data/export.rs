@@ -239,7 +239,7 @@ fn exports_under_load_add_up_through_a_failover() {
         exports.join().unwrap()
     });
 
-    assert!(load.output().contains("accepted 20000 of 20000"), "{}", load.output());
+    assert!(load.output().contains("refused 0, failed 0"), "{}", load.output());
     for number in 0..exports {
         let accounts = books.lines(&format!("out-{number}/account.jsonl"));
         let messages = books.lines(&format!("out-{number}/other/undelivered.jsonl"));

@@ -2,6 +2,7 @@
 
 mod export;
 mod keys_from;
+mod later_types;
 mod read_only;
 mod records;
 mod send_from;

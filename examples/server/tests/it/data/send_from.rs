@@ -24,7 +24,7 @@ fn refusals_and_failures_are_reported_with_their_lines_and_a_repeat_changes_noth
         [open("ada", 10), pay(11), pay(4), add("bob", i128::MAX, "1"), pay(1)],
     );
 
-    for _ in 0..2 {
+    for totals in ["accepted 3 of 5, accepted earlier 0,", "accepted 0 of 5, accepted earlier 3,"] {
         let (code, output) = books.run(&books.online(SEND));
         assert_eq!(code, 1, "{output}");
         for expected in [
@@ -32,7 +32,7 @@ fn refusals_and_failures_are_reported_with_their_lines_and_a_repeat_changes_noth
             "nothing twice within 1day",
             "line 2: ada has refused: \"not covered\"\n",
             "line 4: bob has failed: the actor panicked",
-            "accepted 3 of 5, refused 1, failed 1\n",
+            &format!("{totals} refused 1, failed 1\n"),
         ] {
             assert!(output.contains(expected), "{expected}: {output}");
         }
@@ -71,7 +71,7 @@ fn a_fault_in_the_last_line_stops_the_first() {
         ),
         (
             r#"{"key":"b","message":{"Add":{"cents":1}},"idempotency_key":""}"#,
-            "the idempotency key is empty",
+            "`idempotency_key` is empty",
         ),
         (r#"{"key":"b","message":{"Add":{"cents":1}}}"#, "missing field `idempotency_key`"),
         (
@@ -103,6 +103,10 @@ fn a_fault_in_the_last_line_stops_the_first() {
         books.directory.write("file", format!("{}\n\n{fault}", add("a", 1, "1")));
         books.refuses(SEND, &format!("line 3: {reason}"));
     }
+    books
+        .directory
+        .write("file", r#"{"key":"b","message":{"Add":{"cents":1.0}},"idempotency_key":"1"}"#);
+    books.refuses(SEND, "must be an integer");
     books.directory.write("file", "key,cents\na,1\n");
     books.refuses(SEND, "line 1: this is no JSON object");
     books.directory.write("file", "\n");
@@ -191,5 +195,27 @@ fn it_waits_for_an_overload_to_end() {
 fn a_reply_without_json_still_counts_as_accepted_or_refused() {
     let books = Books::alone("");
     books.write_lines("file", ["1", "2"].map(|number| line("g", json!({"Mark": {}}), number)));
-    books.refuses("actors send ../grid --from file --yes", "accepted 1 of 2, refused 1, failed 0");
+    books.refuses(
+        "actors send ../grid --from file --yes",
+        "accepted 1 of 2, accepted earlier 0, refused 1, failed 0",
+    );
+}
+
+#[test]
+fn a_repeat_is_reported_as_one_even_after_a_deletion_until_its_key_expires() {
+    let books = Books::alone("");
+    books.send("account", [add("ada", 5, "1")]);
+    books.command("actors delete account --all");
+
+    let output = books.send("account", [add("ada", 5, "1")]);
+    assert!(
+        output.contains("accepted 0 of 1, accepted earlier 1") && output.contains("was deleted"),
+        "{output}"
+    );
+    assert!(balances(&books).is_empty());
+
+    books.command("actors limits idempotency_retention=1ms");
+    let output = books.send("account", [add("ada", 5, "1")]);
+    assert!(output.contains("within 1ms") && output.contains("accepted 1 of 1"), "{output}");
+    assert_eq!(balances(&books), [5]);
 }

@@ -227,7 +227,7 @@ fn the_largest_amounts_and_awkward_keys_arrive_exactly_as_the_page_reads_them() 
 #[ignore = "needs DuckDB and PostgreSQL: see .ci/sql"]
 fn the_trial_balance_of_the_page_holds_at_every_operation_of_a_saga() {
     let site = Site::new(BANK);
-    let _bank = start_bank(&site);
+    let bank = start_bank(&site);
     let reader = Reader { site: &site, postgres: Postgres::start() };
     let commit = || site.status(0).unwrap()["protocol"]["commit"].as_u64().unwrap();
 
@@ -255,4 +255,17 @@ fn the_trial_balance_of_the_page_holds_at_every_operation_of_a_saga() {
     let mut balances = Vec::from_iter((first..=last).map(balance));
     balances.dedup();
     assert_eq!(balances, ["5000,0,0,0", "2975,2025,0,0", "5000,0,0,0"]);
+
+    // This signal precedes the debit in the timeline. Without a provider, the payout then stays in flight.
+    drop(bank);
+    let flags = format!("--archive archive --http-listen 127.0.0.1:{}", site.ports[0].http);
+    let _bank = site.start_alone(&flags).ready();
+    reader.shell("bank effects hold");
+    reader.pay_out("early", "DE1", 2000, "running");
+    reader.shell("bank workflows signal payout early true; bank effects resume");
+    reader.await_output("bank workflows show payout early", "step wire");
+
+    let last = commit();
+    reader.await_archived();
+    assert_eq!(balance(last), "2975,2025,0,0");
 }

@@ -113,6 +113,7 @@ async fn write_files(
 fn describe(error: ReplicaError) -> String {
     match error {
         ReplicaError::Callback { reason, .. } => format!("cannot read the actors: {reason}"),
+        ReplicaError::Start(cause) => format!("this binary cannot read the data: {cause}"),
         other => ErrorChain(&other).to_string(),
     }
 }

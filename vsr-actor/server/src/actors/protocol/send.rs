@@ -38,6 +38,8 @@ pub(crate) struct Line {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Fate {
     Handled,
+    /// It was accepted earlier, and has changed nothing now.
+    Repeated,
     /// The handler has returned this `Err`, as JSON.
     Refused(String),
     /// Waiting does not help.

@@ -11,7 +11,7 @@ use crate::{
     },
     auth::Record,
 };
-use futures_util::future::{MaybeDone, maybe_done, poll_immediate};
+use futures_util::future::{MaybeDone, maybe_done, poll_immediate, try_join_all};
 use std::pin::Pin;
 use tokio::task::spawn_blocking;
 use vsr_actor::{
@@ -34,6 +34,11 @@ pub(in crate::actors) async fn send(
         return Err(format!("a batch has at most {BATCH_LINES_MAX} lines").into());
     }
 
+    let stored = lines
+        .iter()
+        .map(|line| system.has_stored_reply(&type_name, &line.key, &line.idempotency_key));
+    let are_repeats = try_join_all(stored).await?;
+
     let keys = Vec::from_iter(lines.iter().map(|line| line.key.clone()));
     let sendings = prepare(system.clone(), types, type_name.clone(), lines).await?;
     record.announce(keys.iter().map(|key| (type_name.as_str(), key.as_str())));
@@ -45,8 +50,11 @@ pub(in crate::actors) async fn send(
     }
 
     let mut fates = Vec::new();
-    for sending in sendings {
-        fates.push(fate(finish(sending).await));
+    for (sending, is_repeat) in sendings.into_iter().zip(are_repeats) {
+        fates.push(match fate(finish(sending).await) {
+            Fate::Handled if is_repeat => Fate::Repeated,
+            other => other,
+        });
     }
     Ok(serde_json::to_string(&fates)?.into())
 }

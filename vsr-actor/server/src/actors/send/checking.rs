@@ -98,8 +98,12 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&mut self, entry: &Entry) -> Result<Line, String> {
         let line = parse(entry)?;
+        if line.idempotency_key.is_empty() {
+            return Err("`idempotency_key` is empty: name the import or the repair in it".into());
+        }
+
         let call = (self.check)(&line.key, &line.idempotency_key, &line.message)
-            .map_err(|reason| input::without_position(&reason))?;
+            .map_err(|reason| explain(&input::without_position(&reason)))?;
 
         let Terms { message_bytes_max, active_version, .. } = *self.terms;
         if call.bytes > message_bytes_max {
@@ -138,6 +142,16 @@ impl Checker<'_> {
         self.actors.insert(actor);
         Ok(())
     }
+}
+
+/// The entry is valid JSON. So this error means that serde has read a 128-bit integer up to a decimal point or an exponent.
+fn explain(reason: &str) -> String {
+    let hint = if reason.contains("expected `,` or") {
+        ", so a number here must be an integer"
+    } else {
+        ""
+    };
+    format!("{reason}{hint}")
 }
 
 fn parse(entry: &Entry) -> Result<Line, String> {

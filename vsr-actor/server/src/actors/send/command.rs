@@ -35,6 +35,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
+const ACCEPTED_EARLIER: &str = "A line that was accepted earlier has changed nothing now, even if its actor was deleted \
+    since. To run it again, give it a new idempotency_key.";
+
 pub(in crate::actors) struct SendFile<'a> {
     pub(in crate::actors) type_name: &'a str,
     pub(in crate::actors) file: &'a Path,
@@ -202,6 +205,7 @@ fn next_batch(
 #[derive(Debug, Default, PartialEq)]
 struct Totals {
     handled: usize,
+    repeated: usize,
     refused: usize,
     failed: usize,
 }
@@ -220,6 +224,7 @@ impl Totals {
 
             match fate {
                 Fate::Handled => self.handled += 1,
+                Fate::Repeated => self.repeated += 1,
                 Fate::Refused(reason) => {
                     self.refused += 1;
                     report("has refused", &reason);
@@ -243,8 +248,13 @@ impl Totals {
         sent: Result<(), Box<dyn Error>>,
         repeat: &str,
     ) -> Result<(), Box<dyn Error>> {
-        let Self { handled, refused, failed } = *self;
-        print(&format!("accepted {handled} of {total}, refused {refused}, failed {failed}\n"));
+        let Self { handled, repeated, refused, failed } = *self;
+        print(&format!(
+            "accepted {handled} of {total}, accepted earlier {repeated}, refused {refused}, failed {failed}\n"
+        ));
+        if repeated > 0 {
+            eprintln!("{ACCEPTED_EARLIER}");
+        }
 
         let advice = match sent {
             Err(error) => format!("{error}. Later lines may have been handled. {repeat}"),
@@ -299,6 +309,6 @@ mod tests {
         let mut totals = Totals::default();
         assert_eq!(totals.settle(&mut pending, fates).as_deref(), Some("overloaded"));
         assert_eq!(Vec::from_iter(pending.iter().map(|line| line.number)), [2, 3, 6]);
-        assert_eq!(totals, Totals { handled: 2, refused: 0, failed: 1 });
+        assert_eq!(totals, Totals { handled: 2, repeated: 0, refused: 0, failed: 1 });
     }
 }
