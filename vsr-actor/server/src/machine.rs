@@ -6,6 +6,7 @@ use crate::{
     auth,
     demo::Demo,
     live::journal::Journal,
+    members::Roster,
     progress,
     replica::{AnyCluster, AnyReplica, BoxFuture, handle},
     settings::{GatewaySettings, OptionsError, Peer, paths},
@@ -24,12 +25,7 @@ use vsr_actor::{
 
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
 type AnswerRoute = Arc<
-    dyn Fn(
-            &App,
-            &AnyReplica,
-            Arc<auth::Record>,
-            String,
-        ) -> BoxFuture<'static, Result<String, String>>
+    dyn Fn(&App, &Roster, Arc<auth::Record>, String) -> BoxFuture<'static, Result<String, String>>
         + Send
         + Sync,
 >;

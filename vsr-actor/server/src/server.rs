@@ -196,7 +196,9 @@ impl<M: StateMachine> Server<M> {
         );
         self.routes.push(Route::new(
             path,
-            Arc::new(move |_, replica, _, body| Box::pin(answer(handle(replica).clone(), body))),
+            Arc::new(move |_, roster, _, body| {
+                Box::pin(answer(handle(&roster.replica).clone(), body))
+            }),
         ));
         self
     }

@@ -26,6 +26,7 @@ use crate::{
     Program, Server,
     command_line::{Command, Serving},
     machine::Route,
+    members::Roster,
     progress,
     replica::handle,
     settings::{ActorSettings, Layer, NoSettings},
@@ -71,9 +72,9 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             path: protocol::PATH,
             body_bytes_max: protocol::BODY_BYTES_MAX,
             change_in: Some(protocol::change_in),
-            answer: Arc::new(|app, replica, record, body| {
-                let replica = handle::<Actors<T, VERSION>>(replica);
-                let system = ActorSystem::new(replica.client());
+            answer: Arc::new(|app, roster, record, body| {
+                let replica = handle::<Actors<T, VERSION>>(&roster.replica);
+                let system = operators::<T, VERSION>(roster);
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
                 let group = route::Group {
                     system,
@@ -89,9 +90,14 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             change_in: Some(erase::change_in),
             ..Route::new(
                 erase::PATH,
-                Arc::new(|app, replica, _, body| {
-                    let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
-                    Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
+                Arc::new(|app, roster, _, body| {
+                    let system = operators::<T, VERSION>(roster);
+                    Box::pin(erase::answer(
+                        app.program.clone(),
+                        roster.replica.clone(),
+                        system,
+                        body,
+                    ))
                 }),
             )
         });
@@ -156,4 +162,9 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         server.commands.extend(workflows::command::<T, VERSION, S>(Some(effects)));
         server
     }
+}
+
+fn operators<T: ActorTypes, const VERSION: u32>(roster: &Roster) -> ActorSystem {
+    let replica = handle::<Actors<T, VERSION>>(&roster.replica);
+    roster.operators.get_or_init(|| ActorSystem::new(replica.client())).clone()
 }

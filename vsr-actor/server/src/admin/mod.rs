@@ -303,7 +303,7 @@ impl Admin {
             return Ok(outcome(faults::inject(&cluster, text.trim()).await));
         }
         if let Some(route) = self.route(path) {
-            let answer = (route.answer)(&self.app, &self.roster()?.replica, record, text).await;
+            let answer = (route.answer)(&self.app, &self.roster()?, record, text).await;
             return Ok(outcome(answer));
         }
         if let (BACKUP_STORED, Some(state)) = (path, &self.state) {

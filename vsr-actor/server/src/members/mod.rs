@@ -10,9 +10,15 @@ pub use report::{MemberLine, MembersReport, state};
 
 use crate::replica::AnyReplica;
 use addresses::{Addresses, Locator, stored_address};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::time::timeout;
-use vsr_actor::{Handle, Membership, Place, ReplicaId, StateMachine, StatusName, Tcp, TcpConfig};
+use vsr_actor::{
+    Handle, Membership, Place, ReplicaId, StateMachine, StatusName, Tcp, TcpConfig,
+    actors::ActorSystem,
+};
 
 /// How long to wait for the replica's task to report the lag of each member.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -23,6 +29,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub struct Roster {
     pub(crate) replica: AnyReplica,
     locator: Locator,
+    /// Carries out all commands for actors. A session for each would evict those of the application's clients.
+    pub(crate) operators: Arc<OnceLock<ActorSystem>>,
 }
 
 impl Roster {
@@ -34,7 +42,7 @@ impl Roster {
     }
 
     pub(crate) fn of(replica: AnyReplica) -> Self {
-        Self { replica, locator: Locator::default() }
+        Self { replica, locator: Locator::default(), operators: Arc::default() }
     }
 
     /// Adds the configured peer addresses. The group passes them on to replicas that join later.

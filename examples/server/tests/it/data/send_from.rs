@@ -1,7 +1,7 @@
 use super::{BOOKS, Books, cents_of, line, open};
 use serde_json::{Value, json};
 use std::fs::File;
-use vsr_test_support::{command, until};
+use vsr_test_support::{command, get, until};
 
 const SEND: &str = "actors send account --from file --yes";
 
@@ -218,4 +218,19 @@ fn a_repeat_is_reported_as_one_even_after_a_deletion_until_its_key_expires() {
     let output = books.send("account", [add("ada", 5, "1")]);
     assert!(output.contains("within 1ms") && output.contains("accepted 1 of 1"), "{output}");
     assert_eq!(balances(&books), [5]);
+}
+
+#[test]
+fn its_batches_share_one_session_and_so_evict_no_other_client() {
+    let books = Books::alone("");
+    let registered = || {
+        let metrics = get(books.ports[0].admin_address(), "/metrics").unwrap();
+        let line = metrics.lines().find(|line| line.starts_with("vsr_sessions_registered_total"));
+        line.expect(&metrics).to_owned()
+    };
+
+    books.send("account", [add("ada", 1, "first")]);
+    let before = registered();
+    books.send("account", (0..100).map(|number| add("ada", 1, &number.to_string())));
+    assert_eq!(registered(), before);
 }
