@@ -60,6 +60,7 @@ impl Account {
         cx.send::<Self>(to, Add { cents }.into());
     }
 
+    /// Returns once the test has created the file `online`.
     #[message]
     fn linger(&mut self) {
         while call_outside().is_err() {

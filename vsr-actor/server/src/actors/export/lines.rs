@@ -3,6 +3,7 @@
 use crate::actors::{
     json,
     table::{id_object, or_null, time},
+    workflows::rows::json_text,
 };
 use vsr_actor::actors::{
     ActorId, Encoded,
@@ -54,10 +55,6 @@ impl Line {
     }
 }
 
-fn text(text: Option<impl ToString>) -> String {
-    or_null(text.map(|text| json::string(&text.to_string())))
-}
-
 fn stored(value: Option<&Encoded>) -> String {
     or_null(value.map(json::value))
 }
@@ -72,7 +69,7 @@ pub(super) fn undelivered(undelivered: Undelivered<'_>) -> Line {
     let Undelivered { to, from, message, answer, failure } = undelivered;
     let answer = answer.map(|outcome| match outcome {
         Ok(reply) => json::object(&[("Ok", json::value(&reply))]),
-        Err(failure) => json::object(&[("Err", text(Some(failure)))]),
+        Err(failure) => json::object(&[("Err", json_text(Some(failure)))]),
     });
 
     let mut line = Line::default();
@@ -83,7 +80,7 @@ pub(super) fn undelivered(undelivered: Undelivered<'_>) -> Line {
         ("from", or_null(from.map(id_object))),
         message,
         ("answer", or_null(answer)),
-        ("dead_letter", text(failure)),
+        ("dead_letter", json_text(failure)),
     ])
 }
 
@@ -112,20 +109,20 @@ fn readable_workflow(workflow: Workflow) -> Line {
     let mut line = Line::default();
     let fields = [
         ("key", json::string(&info.key)),
-        ("status", text(Some(info.status))),
-        ("started_at", text(is_known.then(|| time(info.started_at)))),
-        ("ended_at", text(ended_at.map(time))),
+        ("status", json_text(Some(info.status))),
+        ("started_at", json_text(is_known.then(|| time(info.started_at)))),
+        ("ended_at", json_text(ended_at.map(time))),
         ("version", or_null(is_known.then(|| info.version.to_string()))),
         ("committed", info.committed.to_string()),
         ("expired", is_expired.to_string()),
         line.field("input", input),
         line.field("state", state),
         line.field("result", output),
-        ("error", text(info.error.as_ref())),
+        ("error", json_text(info.error.as_ref())),
         ("reason", stored(reason)),
-        ("waits_for", text(info.waits_for.as_ref())),
-        ("stuck", text(info.stuck.as_ref())),
-        ("possible_loss", text(info.possible_loss.as_ref())),
+        ("waits_for", json_text(info.waits_for.as_ref())),
+        ("stuck", json_text(info.stuck.as_ref())),
+        ("possible_loss", json_text(info.possible_loss.as_ref())),
         ("steps", json::array(steps.iter().map(step))),
         ("answers", json::array(answers.iter().map(answer))),
         ("has_all_steps", has_all_steps.to_string()),
@@ -135,17 +132,17 @@ fn readable_workflow(workflow: Workflow) -> Line {
 
 fn step(Step { entry, has_changed }: &Step) -> String {
     json::object(&[
-        ("operation", text(Some(entry))),
-        ("status", text(Some(entry.status))),
+        ("operation", json_text(Some(entry))),
+        ("status", json_text(Some(entry.status))),
         ("started_at", json::string(&time(entry.started_at))),
-        ("ended_at", text(entry.ended_at.map(time))),
+        ("ended_at", json_text(entry.ended_at.map(time))),
         ("attempts", entry.attempts.to_string()),
-        ("key", text(entry.key.as_ref())),
+        ("key", json_text(entry.key.as_ref())),
         ("undo", entry.is_undo.to_string()),
         ("changed", or_null(has_changed.map(|has_changed| has_changed.to_string()))),
         ("input", stored(entry.input.as_ref())),
         ("value", stored(entry.value.as_ref())),
-        ("error", text(entry.error.as_ref())),
+        ("error", json_text(entry.error.as_ref())),
     ])
 }
 
@@ -156,6 +153,6 @@ fn answer(answer: &Answer) -> String {
         ("answer", json::string(&choice)),
         ("value", stored(answer.value.as_ref())),
         ("note", json::string(&answer.note)),
-        ("author", text(answer.author.as_ref())),
+        ("author", json_text(answer.author.as_ref())),
     ])
 }

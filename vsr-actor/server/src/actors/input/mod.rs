@@ -46,7 +46,7 @@ impl Entry {
 /// serde counts the lines within one value, which would contradict those of the file.
 pub(super) fn without_position(error: &str) -> String {
     let is_position =
-        |rest: &str| rest.replace(" column ", "").bytes().all(|it| it.is_ascii_digit());
+        |rest: &str| rest.replace(" column ", "").bytes().all(|byte| byte.is_ascii_digit());
     match error.rsplit_once(" at line ") {
         Some((reason, position)) if is_position(position) => reason.into(),
         _ => error.into(),

@@ -64,7 +64,8 @@ pub(super) fn is_discarded_with_all(stats: &Stats, effect: &PendingEffect) -> bo
 
 /// Answers [`Request::Count`](crate::actors::protocol::Request::Count). The output is empty if nothing would be lost.
 pub(super) async fn describe(system: &ActorSystem, stats: &Stats, doomed: Doomed) -> Outcome {
-    let owners = |effects: Vec<PendingEffect>| by_type(effects.into_iter().map(|it| it.actor));
+    let owners =
+        |effects: Vec<PendingEffect>| by_type(effects.into_iter().map(|effect| effect.actor));
     let (verb, noun, counts) = match doomed {
         Doomed::Actors(name) => {
             check_type(stats, &name)?;

@@ -11,7 +11,7 @@ mod one_or_many;
 mod questions;
 mod recent;
 pub(super) mod route;
-mod rows;
+pub(super) mod rows;
 mod show;
 mod wide;
 

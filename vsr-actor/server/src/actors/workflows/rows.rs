@@ -30,7 +30,7 @@ pub(super) fn reason(info: &WorkflowInfo) -> Option<String> {
     info.stuck.clone().or_else(|| info.error.as_ref().map(ToString::to_string))
 }
 
-pub(super) fn json_text(text: Option<impl ToString>) -> String {
+pub(in crate::actors) fn json_text(text: Option<impl ToString>) -> String {
     or_null(text.map(|text| json::string(&text.to_string())))
 }
 
