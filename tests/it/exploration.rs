@@ -1,7 +1,7 @@
 //! Searches the states of very small groups exhaustively, and checks that the search detects disabled rules.
 
-use vsr_core::{Mutation, Mutations};
-use vsr_test::explore::{Bounds, End, Report, explore, explore_group};
+use vsr_core::{Mutation, Mutations, RuleSwitch};
+use vsr_test::explore::{Bounds, End, Report, explore, explore_damaged, explore_group};
 
 fn small(operations: u32, views: u64, crashes: u32) -> Bounds {
     Bounds { operations, views, crashes, ..Bounds::default() }
@@ -39,6 +39,25 @@ fn half_of_a_group_of_two_starts_views_that_lose_nothing() {
     let report =
         explore_group(2, 0, Bounds { mutations, ..bounds }).expect("there are groups of two");
     assert_eq!(report.end, End::Violation, "{report}");
+}
+
+#[test]
+fn damaged_states_lose_nothing() {
+    let bounds = Bounds { writes_at_once: true, ..small(1, 2, 2) };
+    let search = |replicas, losses, damages, bounds| {
+        explore_damaged(replicas, losses, damages, bounds).expect("groups have that size")
+    };
+
+    let report = search(2, 0, 1, Bounds { crashes: 1, ..bounds });
+    assert_eq!(report.end, End::Exhausted, "{report}");
+    let report = search(3, 1, 2, bounds_to(bounds, 7));
+    assert_eq!(report.end, End::Depth, "{report}");
+
+    for switch in [RuleSwitch::CutLogAtRepair, RuleSwitch::LeadAlthoughDeclining] {
+        let mutations = Mutations::default().with_switch(switch);
+        let report = search(2, 0, 1, Bounds { mutations, crashes: 1, ..bounds });
+        assert_eq!(report.end, End::Violation, "{switch:?}: {report}");
+    }
 }
 
 #[test]

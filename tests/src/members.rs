@@ -106,6 +106,7 @@ impl World {
                     && (!has_entered || is_in(host, members))
             };
             self.hosts.iter().filter(stays).count() > members.members.len() / 2
+                && self.keeps_a_state(|host| stays(&host), None)
         };
         keeps(&formed, true) && self.members.proposed.iter().all(|it| keeps(it, false))
     }
@@ -117,5 +118,38 @@ impl World {
             voters.contains(&host.index) && !host.is_forgetful() && epoch(host).is_some()
         };
         self.hosts.iter().filter(is_whole).count() > voters.len() / 2
+            && self.keeps_a_state(|host| is_whole(&host), None)
+    }
+
+    /// Returns whether every membership that is still needed keeps a state if that of `victim` is damaged.
+    pub(crate) fn can_bear_damage(&self, victim: usize) -> bool {
+        let disk = self.hosts[victim].disk();
+        let current = self
+            .members
+            .formed
+            .as_ref()
+            .or(disk.record().and_then(|record| record.membership.as_ref()));
+        let keeps =
+            |members: &Membership| self.keeps_a_state(|host| votes_in(host, members), Some(victim));
+        disk.snapshot_op().0 > 0
+            && current.is_some_and(keeps)
+            && self.members.proposed.iter().all(keeps)
+    }
+
+    /// Returns whether one of the `keepers` has a state that the log of each damaged replica continues, with `victim` as
+    /// one more of those. It always does while no state is damaged.
+    pub(crate) fn keeps_a_state(
+        &self,
+        keepers: impl Fn(&Host) -> bool,
+        victim: Option<usize>,
+    ) -> bool {
+        let is_damaged = |host: &Host| host.disk().lacks_state() || Some(host.index) == victim;
+        let damaged = self.hosts.iter().filter(|host| is_damaged(host) && !host.is_out());
+        let Some(needed) = damaged.map(|host| host.disk().log_start()).max() else { return true };
+
+        let can_repair = |host: &Host| {
+            !is_damaged(host) && !host.is_forgetful() && host.disk().commit() >= needed
+        };
+        self.hosts.iter().any(|host| keepers(host) && can_repair(host))
     }
 }

@@ -334,6 +334,11 @@ impl World {
             return self.can_do_without(&[replica]);
         }
         let others = || self.founders().iter().filter(|host| host.index != replica);
+        if !self
+            .keeps_a_state(|host| host.index != replica && host.index < self.founders().len(), None)
+        {
+            return false;
+        }
         let all_come_back = !others().any(Host::is_out);
         let bearable =
             if all_come_back { self.founders().len() / 2 } else { (self.founders().len() - 1) / 2 };

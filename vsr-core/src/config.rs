@@ -46,10 +46,17 @@ pub struct Config {
     /// work again. With `None`, an idle group keeps the normal interval.
     pub idle_heartbeat_interval: Option<Duration>,
     /// Makes backups ping each other, so that [`Replica::fault_tolerance`](crate::Replica::fault_tolerance)
-    /// knows their links. Default: `false`.
+    /// knows their links. The pings also compare the clocks, so that one wrong clock cannot move replicated time.
+    /// Default: `false`.
     pub probes_links: bool,
     /// Limits that only affect this replica.
     pub limits: Limits,
+    /// For `vsr-actor`: the memory of the log, from which the bounds of `replica/memory.rs` follow.
+    #[doc(hidden)]
+    pub log_memory_bytes: Option<u64>,
+    /// For `vsr-actor`: the memory of all sessions' replies. The replicas' snapshots may differ with it.
+    #[doc(hidden)]
+    pub reply_memory_bytes: Option<u64>,
     /// Limits that affect the replicated state (rule P10). They must be equal on all replicas of a new group.
     /// An existing group keeps the values that it was formed with.
     pub replicated: ReplicatedLimits,
@@ -91,6 +98,8 @@ impl Config {
             probes_links: false,
 
             limits: Limits::default(),
+            log_memory_bytes: None,
+            reply_memory_bytes: None,
             replicated: ReplicatedLimits::default(),
 
             seed: 0,

@@ -170,10 +170,11 @@ pub enum Event {
     /// Another replica's state machine diverged from this one between `after` and `until`, and no quorum
     /// contradicts this replica (rule P14).
     DigestsDiffer { from: ReplicaId, after: OpNumber, until: OpNumber },
-    /// This primary's wall clock is ahead of replicated time. Replicated time runs 1% faster until they
-    /// match.
+    /// This primary's wall clock is ahead of replicated time. If a majority's clocks are, replicated time runs 1%
+    /// faster until they match.
     ClockAhead { by: Duration },
-    /// This primary's wall clock is behind replicated time. Replicated time runs 1% slower until they match.
+    /// This primary's wall clock is behind replicated time. If a majority's clocks are, replicated time runs 1%
+    /// slower until they match.
     ClockBehind { by: Duration },
     /// Replicated time jumped forward to the wall clock at the first operation after a start or a sleep, to
     /// account for the group's downtime.

@@ -49,7 +49,8 @@ pub enum Input {
     /// Sets the replicated time of the state machine's next tick, in nanoseconds since 1970. `None` cancels
     /// the tick (rule P16).
     NextTick(Option<u64>),
-    /// The host is about to stop this replica. A primary hands over its role (rule P2).
+    /// The host is about to stop this replica. A primary hands over its role (rule P2), and any other replica
+    /// declines it (rule C20).
     Leave,
 }
 

@@ -45,6 +45,11 @@ pub(crate) enum Stored {
     Gone,
 }
 
+/// Returns the memory of this many kept replies, with `bytes` bytes in all.
+pub(crate) fn reply_memory(replies: usize, bytes: usize) -> u64 {
+    (replies * size_of::<Slot>() + bytes) as u64
+}
+
 impl KeptReplies {
     /// The inverse of [`list`](Self::list). Returns `None` if `list` could not have produced the input.
     pub(crate) fn from_list(list: &[Kept]) -> Option<Self> {

@@ -2,6 +2,7 @@
 
 use crate::{
     entry::Entry,
+    heads::Head,
     id::{Hash, OpNumber},
     suffix::Suffix,
 };
@@ -50,6 +51,15 @@ const FEW: usize = 64;
 /// Acknowledgements and commits nearly always refer to one of this many latest entries.
 const RECENT: usize = 4;
 
+/// The approximate memory of an entry without its operations, with the overhead of its allocations.
+pub(crate) const ENTRY_BYTES: u64 = 192;
+
+/// Estimates the memory of `entries` entries that hold `ops` operations of `bytes` bytes in all.
+#[inline]
+pub(crate) fn memory_of(entries: u64, ops: u64, bytes: u64) -> u64 {
+    entries * ENTRY_BYTES + ops * size_of::<Head>() as u64 + bytes
+}
+
 impl Log {
     pub(crate) fn starting_at(base: Point) -> Self {
         Self {
@@ -92,6 +102,12 @@ impl Log {
     /// Bytes of all operations held.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Estimates the memory of the entries.
+    #[inline]
+    pub(crate) fn memory(&self) -> u64 {
+        memory_of(self.entries.len() as u64, self.end.op.0 - self.base.op.0, self.bytes)
     }
 
     /// The op before the first entry.

@@ -534,6 +534,36 @@ switches! {
     ExpireReadsInTouch = "expire-reads-in-touch",
     /// R12: abandon a handover because writes are still in flight.
     HandOverOnlyWhenCommitted = "hand-over-only-when-committed",
+    /// F14: give up an intact log because the state is damaged.
+    GiveUpLogWithState = "give-up-log-with-state",
+    /// F14: drop the entries above the snapshot that repairs the state.
+    CutLogAtRepair = "cut-log-at-repair",
+    /// F14: take no snapshot for a replica that needs a newer one.
+    NoSnapshotOnRequest = "no-snapshot-on-request",
+    /// F14: do not vote against a dead primary while the state is arriving.
+    RepairPostponesVote = "repair-postpones-vote",
+    /// C20: do not tell the others of a shutdown.
+    LeaveInSilence = "leave-in-silence",
+    /// C20: start a view without a state, or during a shutdown.
+    LeadAlthoughDeclining = "lead-although-declining",
+    /// C20: let the others time out on a view that this replica will not start.
+    DeclineInSilence = "decline-in-silence",
+    /// R11: count a voter that has no state or is shutting down towards the next quorum.
+    CountWhoDeclines = "count-who-declines",
+    /// C21: wait longer for a view because earlier ones have ended, although they worked.
+    CountViewsThatWorked = "count-views-that-worked",
+    /// L5: return the role to an earlier release that has just handed it over.
+    GiveWayToFormerPrimary = "give-way-to-former-primary",
+    /// L5: hand over to a newer binary, which gives the role back.
+    HandOverInVain = "hand-over-in-vain",
+    /// B8: let a running primary steer the time towards its own wall clock.
+    SteerByOwnClock = "steer-by-own-clock",
+    /// B8: count a voter that has not reported its time as agreeing with this replica's clock.
+    SilenceConfirmsClock = "silence-confirms-clock",
+    /// B8: decide how far the time jumps without waiting for the voters' reports.
+    JumpBeforeReports = "jump-before-reports",
+    /// B19: take no snapshot when the log fills its memory.
+    SnapshotByIntervalAlone = "snapshot-by-interval-alone",
 }
 
 /// The rules that are switched off.

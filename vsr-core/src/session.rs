@@ -6,12 +6,12 @@ use crate::{
     copy_on_write::CopyOnWrite,
     heads::Origin,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
-    kept_replies::{Kept, KeptReplies, Stored},
+    kept_replies::{Kept, KeptReplies, Stored, reply_memory},
     run::Run,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
-use core::ops::Range;
+use core::{cmp::Reverse, ops::Range};
 use serde::{Deserialize, Serialize};
 
 /// The session table. It is replicated state: only committed operations change it (rule H3).
@@ -264,6 +264,21 @@ impl Sessions {
         }
     }
 
+    /// Keeps the replies of the sessions that were used last, as far as they fit into `bytes_max`.
+    pub(crate) fn forget_oldest_replies(&mut self, bytes_max: u64) {
+        let mut sessions: Vec<_> = self.slots.iter().collect();
+        sessions.sort_unstable_by_key(|session| Reverse(session.last_op));
+
+        let mut bytes = 0;
+        let first_beyond = sessions.into_iter().find(|session| {
+            bytes += reply_memory(session.kept.len(), session.kept.bytes());
+            bytes > bytes_max
+        });
+        if let Some(op) = first_beyond.map(|session| session.last_op) {
+            self.forget_replies(op);
+        }
+    }
+
     fn oldest(&self) -> usize {
         let slots = 0..self.slots.len();
         slots
@@ -414,6 +429,20 @@ mod tests {
         assert_eq!(execute(&mut table, session, 1, 1, 3, b"again"), Begin::Duplicate);
         assert_eq!(lookup(&table, session, 1), Lookup::Reply(Bytes::from_static(b"first")));
         assert_eq!(table.lookup(session, RequestNumber(1), 99), Lookup::Conflict);
+    }
+
+    #[test]
+    fn the_replies_of_the_sessions_that_were_used_first_give_way() {
+        let mut table = sessions(3, 4, 1000);
+        let ids = [1, 2, 3].map(|op| table.register(ClientId(op.into()), OpNumber(op)).session);
+        for (op, session) in (4..).zip([ids[1], ids[0], ids[2]]) {
+            execute(&mut table, session, 1, 1, op, &[0; 1000]);
+        }
+
+        table.forget_oldest_replies(2500);
+        let is_kept = ids.map(|session| matches!(lookup(&table, session, 1), Lookup::Reply(_)));
+        assert_eq!(is_kept, [true, false, true]);
+        assert_eq!(execute(&mut table, ids[1], 1, 1, 7, b"again"), Begin::Duplicate);
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Replicated time, which advances from the last operation according to the primary's clocks (rule B8).
+//! Replicated time, which advances from the last operation according to the primary's monotonic clock, and towards the
+//! [group's wall clock](crate::replica::clocks) (rule B8).
 
 use crate::id::{Now, Time};
 use serde::Serialize;
@@ -13,17 +14,13 @@ const SLEW: u64 = 100;
 /// replicas have it, because they often share a time server.
 const STANDSTILL_MAX: u64 = 5 * 366 * DAY;
 
-/// Two clocks agree if they differ by at most this.
-const AGREEMENT: u64 = 2_000_000_000;
-
 /// 2025-01-01. An earlier time must have come from a wrong clock.
-const EARLIEST: u64 = 20_089 * DAY;
+pub(crate) const EARLIEST: u64 = 20_089 * DAY;
 
 /// One replica's knowledge of replicated time, the time that the primary assigns to operations.
 ///
-/// Replicated time equals the wall clock while that advances steadily. They can diverge when a clock is set,
-/// or when a replica with a different clock becomes primary. Replicated time then runs 1% faster or slower
-/// until they match again, instead of jumping or standing still.
+/// Replicated time equals the wall clock of most voters while that advances steadily. They diverge when those clocks
+/// are set. Replicated time then runs 1% faster or slower until they match again, instead of jumping or standing still.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicatedTime {
     /// The last known value, in nanoseconds since 1970.
@@ -33,57 +30,50 @@ pub struct ReplicatedTime {
     /// Whether an operation was proposed or received since the replica started. Until then, the group's
     /// downtime is unknown.
     followed: bool,
+    /// The group's wall clock, if this replica's differs from it.
     #[serde(skip)]
-    witness: Witness,
+    clock: Option<Reading>,
 }
 
-/// The time that other replicas have reported, until this one sees a proposal.
+/// A clock that was read once, and advances with the local monotonic clock from there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Witness {
-    None,
-    /// The latest time that one has reported, and the local monotonic time at which that arrived.
-    Said(u64, Time),
-    /// The machine has slept, so a report may be from before that.
-    Ignored,
+pub(crate) struct Reading {
+    offset: u64,
+}
+
+impl Reading {
+    pub(crate) fn new(time: u64, at: Time) -> Self {
+        Self { offset: time.wrapping_sub(at.0) }
+    }
+
+    pub(crate) fn at(self, now: Time) -> u64 {
+        self.offset.wrapping_add(now.0)
+    }
 }
 
 impl ReplicatedTime {
     /// Creates the time of a replica that starts at `at`, with a log whose last timestamp is `last`.
     pub(crate) fn restored(last: u64, at: Time) -> Self {
-        Self { last, at, followed: false, witness: Witness::None }
+        Self { last, at, followed: false, clock: None }
     }
 
     /// Records an operation that was just proposed with this timestamp.
     pub(crate) fn follow(&mut self, timestamp: u64, at: Time) {
-        *self = Self { last: timestamp, at, followed: true, witness: Witness::None };
+        *self = Self { last: timestamp, at, followed: true, clock: None };
     }
 
     /// Records that this replica cannot know whether the group kept running.
     pub(crate) fn lose_track(&mut self) {
         self.followed = false;
-        self.witness = Witness::Ignored;
     }
 
-    /// Returns the time to report to the other replicas, or `None` if this one has restarted with a clock that is
-    /// behind its log.
-    pub(crate) fn testimony(&self, now: Now) -> Option<u64> {
-        let steady = self.steady(now.monotonic);
-        if self.followed { Some(self.at(now)) } else { (now.unix >= steady).then_some(now.unix) }
+    /// Returns a copy that follows `clock` instead of this replica's wall clock.
+    pub(crate) fn following(self, clock: Reading) -> Self {
+        Self { clock: Some(clock), ..self }
     }
 
-    /// Records another replica's [testimony](Self::testimony).
-    pub(crate) fn hear(&mut self, time: u64, at: Time) {
-        if !self.followed
-            && self.witness != Witness::Ignored
-            && self.witnessed(at).is_none_or(|said| said < time)
-        {
-            self.witness = Witness::Said(time, at);
-        }
-    }
-
-    fn witnessed(&self, now: Time) -> Option<u64> {
-        let Witness::Said(time, at) = self.witness else { return None };
-        Some(time.saturating_add(now.0.saturating_sub(at.0)))
+    fn wall_clock(&self, now: Now) -> u64 {
+        self.clock.map_or(now.unix, |clock| clock.at(now.monotonic))
     }
 
     /// Records an operation that was proposed with this timestamp at an unknown moment.
@@ -99,6 +89,13 @@ impl ReplicatedTime {
     #[must_use]
     pub fn is_followed(&self) -> bool {
         self.followed
+    }
+
+    /// For `vsr-actor`: returns the time of the last operation that this replica knows of.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last(&self) -> u64 {
+        self.last
     }
 
     /// Returns a copy that assumes that the group had no downtime.
@@ -117,21 +114,14 @@ impl ReplicatedTime {
 
         // Staying within the slack keeps a wall clock that is wrong or was set from making the time
         // jump.
-        now.unix.clamp(steady - slack, steady.saturating_add(slack))
+        self.wall_clock(now).clamp(steady - slack, steady.saturating_add(slack))
     }
 
     /// Returns how far the time would jump if an operation were proposed now. It jumps only once, after
-    /// downtime, and no further than another replica confirms.
+    /// downtime.
     pub(crate) fn skipped(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
-        let ahead = now.unix.checked_sub(steady).filter(|_| !self.followed)?;
-
-        // A wall clock that is ahead of all other replicas is probably wrong, and would make timers
-        // fire early.
-        let doubt =
-            self.witnessed(now.monotonic).filter(|said| said.saturating_add(AGREEMENT) < now.unix);
-        let ahead = doubt.map_or(ahead, |said| said.saturating_sub(steady));
-
+        let ahead = self.wall_clock(now).checked_sub(steady).filter(|_| !self.followed)?;
         (ahead <= STANDSTILL_MAX || steady < EARLIEST).then_some(ahead)
     }
 
@@ -142,9 +132,9 @@ impl ReplicatedTime {
         let slack = self.slack(now.monotonic);
         if left == 0 || self.skipped(now).is_some() {
             left
-        } else if now.unix < steady - slack {
+        } else if self.wall_clock(now) < steady - slack {
             left.saturating_add(left / (SLEW - 1)).saturating_add(1)
-        } else if now.unix > steady.saturating_add(slack) {
+        } else if self.wall_clock(now) > steady.saturating_add(slack) {
             left - left / (SLEW + 1)
         } else {
             left
@@ -156,7 +146,7 @@ impl ReplicatedTime {
     }
 
     /// Returns what the time would be by the monotonic clock alone.
-    fn steady(&self, at: Time) -> u64 {
+    pub(crate) fn steady(&self, at: Time) -> u64 {
         self.last.saturating_add(self.elapsed(at))
     }
 
@@ -249,35 +239,13 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_goes_no_further_than_the_latest_other_clock() {
-        let after = |own: u64, others: &[u64]| {
-            let mut started = ReplicatedTime::restored(START, Time(0));
-            others.iter().for_each(|ahead| started.hear(START + ahead, Time(0)));
-            started.at(now(0, START + own)) - START
-        };
-        assert_eq!(after(400 * DAY, &[]), 400 * DAY);
-        assert_eq!(after(9 * HOUR, &[SECOND, 0]), SECOND, "its own clock is wrong");
-        assert_eq!(after(3650 * DAY, &[HOUR]), HOUR);
-        assert_eq!(after(HOUR, &[9 * HOUR]), HOUR, "the other clock is wrong");
-        assert_eq!(after(HOUR, &[0, HOUR - SECOND]), HOUR);
-        assert_eq!(after(3650 * DAY, &[3650 * DAY]), 0, "the time server is wrong");
-    }
+    fn the_groups_clock_replaces_the_own() {
+        let group = Reading::new(START + HOUR, Time(0));
+        let started = ReplicatedTime::restored(START, Time(0)).following(group);
+        assert_eq!(started.at(now(SECOND, START + 400 * DAY)), START + HOUR + SECOND);
 
-    #[test]
-    fn a_restarted_replica_whose_clock_is_behind_its_log_reports_no_time() {
-        let started = ReplicatedTime::restored(START, Time(0));
-        assert_eq!(
-            [0, START + HOUR].map(|unix| started.testimony(now(0, unix))),
-            [None, Some(START + HOUR)]
-        );
-    }
-
-    #[test]
-    fn a_report_from_before_a_sleep_does_not_count() {
-        let mut time = running();
-        time.lose_track();
-        time.hear(START, Time(0));
-        assert_eq!(time.at(now(0, START + DAY)), START + DAY);
+        let running = running().following(Reading::new(START, Time(0)));
+        assert_eq!(running.at(now(HOUR, START + 400 * DAY)), START + HOUR);
     }
 
     #[test]

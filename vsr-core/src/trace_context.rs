@@ -74,7 +74,7 @@ impl fmt::Display for TraceContext {
     }
 }
 
-/// The error for text that is not a valid `traceparent` of version 0.
+/// The error for text that is not a valid `traceparent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not a traceparent: expected 00-<trace id>-<span id>-<flags> with 32, 16 and 2 lower-case hexadecimal digits, and ids that are not zero"
@@ -98,7 +98,9 @@ impl FromStr for TraceContext {
         let trace_id = field(32)?;
         let span_id = field(16)?;
         let flags = field(2)?;
-        if version != 0 || fields.next().is_some() {
+
+        // A later version may append fields. The recommendation reserves version ff.
+        if version == 0xff || version == 0 && fields.next().is_some() {
             return Err(TraceContextError);
         }
         Self::new(trace_id, span_id as u64, flags as u8).ok_or(TraceContextError)
@@ -116,6 +118,17 @@ mod tests {
     }
 
     #[test]
+    fn a_later_version_is_read_by_its_first_four_fields() {
+        let known = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+        for later in [
+            "01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+            "cc-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-more",
+        ] {
+            assert_eq!(later.parse::<TraceContext>(), known.parse(), "{later}");
+        }
+    }
+
+    #[test]
     fn text_is_a_traceparent_or_an_error() {
         let good = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00";
         let context: TraceContext = good.parse().expect("as in the recommendation");
@@ -124,7 +137,7 @@ mod tests {
         for bad in [
             "",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7",
-            "01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00",
+            "ff-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00",
             "00-4BF92F3577B34DA6A3CE929D0E0E4736-00f067aa0ba902b7-00",
             "00-00000000000000000000000000000000-00f067aa0ba902b7-00",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-00",

@@ -29,6 +29,9 @@ impl Monotone {
         // Only what was durable binds it now.
         self.running[replica] = Seen::of_disk(disk);
         self.running[replica].applied = OpNumber(0);
+        if disk.lacks_state() {
+            self.running[replica].snapshot = OpNumber(0);
+        }
     }
 
     pub(super) fn on_wipe(&mut self, replica: usize) {

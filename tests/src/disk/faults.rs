@@ -46,7 +46,7 @@ pub enum Rot {
     },
     /// Copy 0 or copy 1 of the record.
     Slot(usize),
-    /// The current snapshot.
+    /// The current snapshot, or only its records if the disk keeps those apart.
     Snapshot,
 }
 
@@ -70,6 +70,12 @@ impl Disk {
                 }
                 self.slots.0[copy] = Slot::Rotten;
                 self.word.record_excused |= self.slots.newest() == Err(Unreadable);
+            }
+            Rot::Snapshot if self.has_records => {
+                if self.snapshot_op().0 == 0 {
+                    return false;
+                }
+                self.are_records_damaged = true;
             }
             Rot::Snapshot => {
                 let Some(file) = self.snapshot_files.0.last_mut() else { return false };

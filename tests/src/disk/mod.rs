@@ -69,6 +69,9 @@ pub struct Disk {
     unreadable: bool,
     /// There is no room for another write.
     pub(crate) full: bool,
+    /// Whether the state of a snapshot lies in records beside it, whose damage leaves the log intact (rule F14).
+    pub(crate) has_records: bool,
+    are_records_damaged: bool,
     word: Word,
 }
 
@@ -81,7 +84,7 @@ impl Disk {
 
     /// An empty one in the place of this one.
     pub(crate) fn wipe(&mut self) {
-        *self = Self::new(self.mode, self.mutations);
+        *self = Self { has_records: self.has_records, ..Self::new(self.mode, self.mutations) };
     }
 
     /// Whether an engine runs on it.
@@ -173,10 +176,12 @@ impl Disk {
             self.journal = Journal::default();
             self.content = Content { record: self.content.record.take(), ..Content::default() };
             self.lost = false;
+            self.are_records_damaged = false;
         }
         if let Some(snapshot) = write.snapshot.take() {
             let flushed = !self.mutations.contains(StorageMutation::SnapshotPointerFirst);
             self.content.snapshot = Some(snapshot.clone());
+            self.are_records_damaged &= state != FrameState::Whole;
             self.snapshot_files.put(File { snapshot, whole: true, flushed });
         }
         self.sequence += 1;
@@ -200,6 +205,16 @@ impl Disk {
     pub fn is_lost(&self) -> bool {
         self.lost
             || self.record().is_some_and(|record| record.formed && record.start_op > self.op())
+    }
+
+    /// Whether the replica would start with its log, but without a state.
+    pub(crate) fn lacks_state(&self) -> bool {
+        self.are_records_damaged && !self.is_lost()
+    }
+
+    /// Returns the operation before the first durable entry.
+    pub(crate) fn log_start(&self) -> OpNumber {
+        self.entries().next().map_or(self.snapshot_op(), |entry| OpNumber(entry.first().0 - 1))
     }
 
     /// Returns whether every crash loses the log.

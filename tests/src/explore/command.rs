@@ -1,6 +1,6 @@
 //! The `vsr-test explore` command.
 
-use super::{Bounds, explore_group};
+use super::{Bounds, explore_damaged};
 use std::process::ExitCode;
 use vsr_core::{Mutation, Mutations};
 
@@ -13,6 +13,9 @@ pub struct Arguments {
     /// The number of crashes that may lose the log and keep only the replica's metadata.
     #[arg(long, default_value_t = 0)]
     losses: u32,
+    /// The number of crashes that may damage the state and keep the log.
+    #[arg(long, default_value_t = 0)]
+    damages: u32,
     /// The number of client operations.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(0..=6))]
     operations: u32,
@@ -56,6 +59,7 @@ impl Arguments {
         let Self {
             replicas,
             losses,
+            damages,
             operations,
             views,
             crashes,
@@ -82,9 +86,10 @@ impl Arguments {
         // A panic counts as a violation, and is reported with the steps that led to it.
         std::panic::set_hook(Box::new(|_| {}));
         println!(
-            "{replicas} replicas, {operations} operations, {views} views, {crashes} crashes, {losses} lost logs"
+            "{replicas} replicas, {operations} operations, {views} views, {crashes} crashes, {losses} lost logs, \
+             {damages} damaged states"
         );
-        let report = explore_group(replicas as usize, losses, bounds)
+        let report = explore_damaged(replicas as usize, losses, damages, bounds)
             .expect("other sizes are refused above");
         println!("{report}");
         if report.counterexample.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -1,8 +1,8 @@
 //! The possible steps from a state of the group, their results, and the invariants that span replicas.
 
 use super::{
-    Bounds,
-    local::{Happening, Lives, Local, Told},
+    Bounds, Harms,
+    local::{Happening, Harm, Lives, Local, Told},
     pool::{Logs, Messages},
     states::GroupState,
     store::Store,
@@ -41,7 +41,7 @@ pub(super) enum Action {
     Change,
     Persist,
     Timer(Timer),
-    Crash { done: usize, loses_log: bool },
+    Crash { done: usize, harm: Harm },
 }
 
 /// What a step makes of a replica.
@@ -85,13 +85,13 @@ struct Summary {
     ears: u32,
     boots: u32,
     losses: u32,
+    damages: u32,
 }
 
 #[derive(Debug)]
 pub(super) struct Group<const N: usize> {
     bounds: Bounds,
-    /// Crashes that take the log.
-    losses: u32,
+    harms: Harms,
     locals: [Locals<N>; N],
     inboxes: [Messages; N],
     logs: Logs,
@@ -105,7 +105,7 @@ pub(super) struct Group<const N: usize> {
 type Broken = (Step, Violation);
 
 impl<const N: usize> Group<N> {
-    pub(super) fn new(bounds: Bounds, losses: u32) -> Self {
+    pub(super) fn new(bounds: Bounds, harms: Harms) -> Self {
         let members: Vec<_> = (0..N as u32).map(ReplicaId).collect();
         let locals = |replica: usize| {
             let mut config = Config::new(members[replica], members.clone());
@@ -121,7 +121,7 @@ impl<const N: usize> Group<N> {
         };
         Self {
             bounds,
-            losses,
+            harms,
             locals: array::from_fn(locals),
             inboxes: array::from_fn(|_| Messages::new()),
             logs: Logs::new(),
@@ -161,6 +161,12 @@ impl<const N: usize> Group<N> {
             group.happens(0, &Happening::Request(&request));
         }
         group.happens(0, &Happening::Timer(Timer::Repeat));
+        if self.harms.damages > 0 {
+            for replica in 0..N {
+                group.happens(replica, &Happening::Snapshot);
+                assert!(group.locals[replica].status().snapshot.0 > 0, "each state can be damaged");
+            }
+        }
         for entry in &group.entries {
             self.logs.add(entry);
         }
@@ -192,8 +198,9 @@ impl<const N: usize> Group<N> {
         next: &mut Vec<(Step, GroupState<N>)>,
     ) -> Result<(), Broken> {
         let all = || (0..N).map(|replica| self.summary(replica, from.locals[replica]));
-        let (boots, losses) =
-            (all().map(|it| it.boots).sum::<u32>(), all().map(|it| it.losses).sum::<u32>());
+        let boots: u32 = all().map(|summary| summary.boots).sum();
+        let losses: u32 = all().map(|summary| summary.losses).sum();
+        let damages: u32 = all().map(|summary| summary.damages).sum();
         for replica in 0..N {
             let local = from.locals[replica];
             self.deliver(from, replica, next)?;
@@ -203,9 +210,9 @@ impl<const N: usize> Group<N> {
                 let allowed = match action {
                     // Operations are alike: the second is asked for after the first.
                     Action::Request(request) => *request <= from.invoked,
-                    Action::Crash { loses_log, .. } => {
-                        boots < self.bounds.crashes && (losses < self.losses || !loses_log)
-                    }
+                    Action::Crash { .. } if boots >= self.bounds.crashes => false,
+                    Action::Crash { harm: Harm::Log, .. } => losses < self.harms.losses,
+                    Action::Crash { harm: Harm::State, .. } => damages < self.harms.damages,
                     _ => true,
                 };
                 if allowed {
@@ -296,7 +303,8 @@ impl<const N: usize> Group<N> {
             (known.store.pending(), known.status().view, known.status().is_primary);
         let mut actions: Vec<_> = (0..self.requests.len() as u32).map(Action::Request).collect();
         actions.push(Action::Persist);
-        if primary || self.bounds.repeats {
+        // A backup begins to fetch its lost state on that timer.
+        if primary || self.bounds.repeats || !known.has_state() {
             actions.push(Action::Timer(Timer::Repeat));
         }
         if self.bounds.change && primary && view.epoch().0 == 0 {
@@ -307,9 +315,11 @@ impl<const N: usize> Group<N> {
             actions.push(Action::Timer(Timer::Failure));
         }
         if self.summary(replica, local).boots < self.bounds.crashes {
-            actions.extend((0..=pending).map(|done| Action::Crash { done, loses_log: false }));
-            if self.losses > 0 {
-                actions.extend((0..=pending).map(|done| Action::Crash { done, loses_log: true }));
+            let Harms { losses, damages } = self.harms;
+            for (harm, count) in [(Harm::Nothing, 1), (Harm::Log, losses), (Harm::State, damages)] {
+                if count > 0 {
+                    actions.extend((0..=pending).map(|done| Action::Crash { done, harm }));
+                }
             }
         }
         let mut acted = Vec::new();
@@ -359,7 +369,7 @@ impl<const N: usize> Group<N> {
             Action::Change => Happening::Change(ReplicaId(N as u32 - 1)),
             Action::Persist => Happening::Persisted,
             Action::Timer(timer) => Happening::Timer(timer),
-            Action::Crash { done, loses_log } => Happening::Crash { done, loses_log },
+            Action::Crash { done, harm } => Happening::Crash { done, harm },
         }
     }
 
@@ -409,6 +419,7 @@ impl<const N: usize> Group<N> {
             ears,
             boots: local.lives.boots.into(),
             losses: local.lives.losses.into(),
+            damages: local.lives.damages.into(),
         }
     }
 

@@ -24,19 +24,29 @@ pub(super) enum Happening<'a> {
     /// The oldest write is done.
     Persisted,
     Timer(Timer),
-    /// A crash after so many of the pending writes were done, and a start from what is durable; perhaps the
-    /// log is not.
+    /// The host asks for a snapshot.
+    Snapshot,
+    /// A crash after so many of the pending writes were done, and a start from what is left.
     Crash {
         done: usize,
-        loses_log: bool,
+        harm: Harm,
     },
 }
 
-/// How often a replica was started again, and how often it had lost its log by then.
+/// What a crash destroys of the durable data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Harm {
+    Nothing,
+    Log,
+    State,
+}
+
+/// How often a replica was started again, and how often it had lost its log or its state by then.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(super) struct Lives {
     pub(super) boots: u8,
     pub(super) losses: u8,
+    pub(super) damages: u8,
 }
 
 /// What a turn gives to the outside.
@@ -74,7 +84,8 @@ impl Local {
         let mut config = config.clone();
         config.seed = seed(&(config.replica, lives.boots));
         let mut effects = Vec::new();
-        let replica = Replica::start(NOW, config, store.restored(), &mut effects)
+        let start = if store.is_damaged() { Replica::start_without_state } else { Replica::start };
+        let replica = start(NOW, config, store.restored(), &mut effects)
             .map_err(|error| Violation::new("start", error.to_string()))?;
         let mut local = Self {
             replica,
@@ -96,18 +107,23 @@ impl Local {
         happening: &Happening<'_>,
         config: &Config,
     ) -> Result<Option<(Self, Told)>, Violation> {
-        if let Happening::Crash { done, loses_log } = happening {
+        if let Happening::Crash { done, harm } = happening {
             let mut store = self.store.clone();
             store.crash(*done);
             if store.is_removed() {
                 // It does not start again.
                 return Ok(None);
             }
-            if *loses_log {
-                store.lose_log();
+            let mut lives = Lives { boots: self.lives.boots + 1, ..self.lives };
+            match harm {
+                Harm::Nothing => {}
+                Harm::Log => {
+                    store.lose_log();
+                    lives.losses += 1;
+                }
+                Harm::State if store.damage_state() => lives.damages += 1,
+                Harm::State => return Ok(None),
             }
-            let Lives { boots, losses } = self.lives;
-            let lives = Lives { boots: boots + 1, losses: losses + u8::from(*loses_log) };
             let (mut next, told) = Self::start(config, store, self.writes_at_once, lives)?;
             next.keeps_what_was_durable(self)?;
             next.led |= self.led;
@@ -135,6 +151,10 @@ impl Local {
             Happening::Message(message) => Input::Message((*message).clone()),
             Happening::Request(_) if !status.is_primary => return Ok(None),
             Happening::Request(request) => Input::Request((*request).clone()),
+            Happening::Snapshot => {
+                next.replica.request_snapshot();
+                Input::Timer
+            }
             Happening::Persisted => match next.store.complete_one() {
                 Some(id) => Input::Persisted(id),
                 None => return Ok(None),
@@ -180,6 +200,10 @@ impl Local {
         self.replica.status()
     }
 
+    pub(super) fn has_state(&self) -> bool {
+        self.replica.has_state()
+    }
+
     pub(super) fn hash_at(&self, op: OpNumber) -> Option<vsr_core::Hash> {
         self.replica.hash_at(op)
     }
@@ -220,6 +244,10 @@ impl Local {
                     if self.writes_at_once {
                         self.store.complete_one();
                     }
+                } else if let Effect::TakeSnapshot { op } = effect {
+                    // The replies say all there is to know of a state.
+                    let taken = Input::SnapshotTaken { op, state: Ok(Bytes::new().into()) };
+                    self.replica.step(NOW, taken, &mut effects);
                 } else {
                     self.carry_out(effect, told)?;
                 }

@@ -112,26 +112,45 @@ impl fmt::Display for End {
 /// Searches the states of a group of three replicas, breadth-first.
 #[must_use]
 pub fn explore(bounds: Bounds) -> Report {
-    search::<3>(bounds, 0)
+    search::<3>(bounds, Harms::default())
 }
 
 /// Searches the states of a group in which up to `losses` crashes lose the log and keep the record. Returns
 /// `None` unless `replicas` is 2, 3 or 4.
 #[must_use]
 pub fn explore_group(replicas: usize, losses: u32, bounds: Bounds) -> Option<Report> {
+    explore_damaged(replicas, losses, 0, bounds)
+}
+
+/// Like [`explore_group`], but up to `damages` other crashes keep the log and damage the state.
+#[must_use]
+pub fn explore_damaged(
+    replicas: usize,
+    losses: u32,
+    damages: u32,
+    bounds: Bounds,
+) -> Option<Report> {
+    let harms = Harms { losses, damages };
     match replicas {
-        2 => Some(search::<2>(bounds, losses)),
-        3 => Some(search::<3>(bounds, losses)),
-        4 => Some(search::<4>(bounds, losses)),
+        2 => Some(search::<2>(bounds, harms)),
+        3 => Some(search::<3>(bounds, harms)),
+        4 => Some(search::<4>(bounds, harms)),
         _ => None,
     }
 }
 
-fn search<const N: usize>(bounds: Bounds, losses: u32) -> Report {
+/// How many of the crashes may lose a log, and how many may damage a state.
+#[derive(Clone, Copy, Debug, Default)]
+struct Harms {
+    losses: u32,
+    damages: u32,
+}
+
+fn search<const N: usize>(bounds: Bounds, harms: Harms) -> Report {
     let started = Instant::now();
     let mut search: Search<N> = Search {
         bounds,
-        group: Group::new(bounds, losses),
+        group: Group::new(bounds, harms),
         states: States::new(),
         transitions: 0,
         depth: 0,

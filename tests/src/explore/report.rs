@@ -3,6 +3,7 @@
 use super::{
     End, Found, Search,
     group::{Action, Group, Step},
+    local::Harm,
     states::GroupState,
 };
 use crate::{checkers::Violation, trace::describe};
@@ -113,9 +114,13 @@ fn tell<const N: usize>(
         Action::Persist => format!("R{replica}'s oldest write is done"),
         Action::Timer(Timer::Repeat) => format!("R{replica} retransmits unanswered messages"),
         Action::Timer(Timer::Failure) => format!("R{replica} times out"),
-        Action::Crash { done, loses_log } => {
+        Action::Crash { done, harm } => {
             let pending = group.local(replica, from.locals[replica]).store.pending();
-            let how = if loses_log { "restarts without its log" } else { "restarts" };
+            let how = match harm {
+                Harm::Nothing => "restarts",
+                Harm::Log => "restarts without its log",
+                Harm::State => "restarts without its state",
+            };
             format!("R{replica} crashes with {done} of {pending} writes done, and {how}")
         }
     };

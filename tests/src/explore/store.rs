@@ -3,15 +3,20 @@
 use std::{
     collections::VecDeque,
     hash::{Hash, Hasher},
+    sync::Arc,
 };
 use vsr_core::{
-    Entry, Hash as LogHash, LogState, OpNumber, Record, Restored, ViewNumber, Write, WriteId,
+    Entry, Hash as LogHash, LogState, OpNumber, Record, Restored, Snapshot, ViewNumber, Write,
+    WriteId,
 };
 
 /// Writes are done in order, each whole or not at all.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Store {
     record: Option<Record>,
+    snapshot: Option<Arc<Snapshot>>,
+    /// The state of the snapshot cannot be read.
+    is_damaged: bool,
     entries: Vec<Entry>,
     commit: OpNumber,
     /// There is a record, and no log.
@@ -21,10 +26,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn submit(&mut self, write: Write) {
-        assert!(
-            write.snapshot.is_none() && write.trim_through.is_none(),
-            "no search gets as far as a snapshot"
-        );
+        assert!(write.trim_through.is_none(), "no search gets as far as trimming a log");
         self.pending.push_back(write);
     }
 
@@ -40,6 +42,10 @@ impl Store {
         }
         if let Some(record) = write.record {
             self.record = Some(*record);
+        }
+        if write.snapshot.is_some() {
+            self.snapshot = write.snapshot;
+            self.is_damaged = false;
         }
         if let Some(above) = write.truncate_above {
             self.entries.retain(|entry| entry.last() <= above);
@@ -60,6 +66,17 @@ impl Store {
     /// What is found of the log is none (rule F5).
     pub(super) fn lose_log(&mut self) {
         (self.entries, self.commit, self.lost) = (Vec::new(), OpNumber(0), true);
+        self.snapshot = None;
+        self.is_damaged = false;
+    }
+
+    /// Damages the state (rule F14). Returns `false` if there is none, or it is damaged already.
+    pub(super) fn damage_state(&mut self) -> bool {
+        self.snapshot.is_some() && !std::mem::replace(&mut self.is_damaged, true)
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.is_damaged
     }
 
     pub(super) fn is_removed(&self) -> bool {
@@ -77,7 +94,7 @@ impl Store {
             record: self.record.clone(),
             entries: self.entries.clone(),
             commit: self.commit,
-            ..Restored::default()
+            snapshot: self.snapshot.clone(),
         }
     }
 
@@ -94,7 +111,8 @@ impl Store {
     }
 
     pub(super) fn op(&self) -> OpNumber {
-        self.entries.last().map_or(OpNumber(0), Entry::last)
+        let snapshot = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
+        self.entries.last().map_or(snapshot, Entry::last)
     }
 
     /// The durable hash at `op`, if an entry ends there.
@@ -102,15 +120,17 @@ impl Store {
         if op == OpNumber(0) {
             return Some(LogHash::default());
         }
-        self.entries.iter().find(|entry| entry.last() == op).map(Entry::hash)
+        let snapshot = self.snapshot.as_ref().filter(|snapshot| snapshot.op() == op);
+        let entry = self.entries.iter().find(|entry| entry.last() == op);
+        entry.map(Entry::hash).or(snapshot.map(|snapshot| Snapshot::hash(snapshot)))
     }
 }
 
 /// Names of writes are left out, as in the fingerprint of the replica.
 impl Hash for Store {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { record, entries, commit, lost, pending } = self;
-        (record, entries, commit, lost).hash(hasher);
+        let Self { record, snapshot, is_damaged, entries, commit, lost, pending } = self;
+        (record, snapshot, is_damaged, entries, commit, lost).hash(hasher);
         for Write {
             id: _,
             record,

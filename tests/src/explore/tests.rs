@@ -9,7 +9,7 @@ use local::Local;
 #[test]
 fn a_path_of_the_search_is_a_run_of_the_replicas() {
     let bounds = Bounds { crashes: 2, repeats: true, ..Bounds::default() };
-    let mut group: Group<3> = Group::new(bounds, 1);
+    let mut group: Group<3> = Group::new(bounds, Harms { losses: 1, damages: 1 });
     let first = group.first();
     let mut steps_taken = 0;
     for seed in 0..40 {

@@ -288,6 +288,9 @@ impl Host {
         checkers: &Checkers,
     ) -> Result<Option<Seen>, Violation> {
         // A replica without a log has no state to show.
+        if self.core.as_ref().is_some_and(|core| !core.has_state()) {
+            return Ok(None);
+        }
         let Some(status) = self.status().filter(|status| status.status != StatusName::Recovering)
         else {
             return Ok(None);
@@ -324,7 +327,9 @@ impl Host {
         self.config.seed = seed;
         let Some(restored) = self.open(watch)? else { return Ok(()) };
         let mut effects = mem::take(&mut self.effects);
-        let started = Replica::start(now, self.binary_config(), restored, &mut effects);
+        let start =
+            if self.disk.lacks_state() { Replica::start_without_state } else { Replica::start };
+        let started = start(now, self.binary_config(), restored, &mut effects);
         self.effects = effects;
         match started {
             Ok(core) => drop(self.core.insert(core).take_streamed()),

@@ -89,6 +89,34 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("G6", ExpireReadsInTouch, "read_outlasts_a_timeout_while_heartbeats_arrive", "c2 read 1 = 1"),
     ("R12", HandOverOnlyWhenCommitted, "hand_over_goes_ahead_of_slow_writes", "R1 primary"),
     ("W7", AssumeWindows, "rolled_back_binary_gets_whole_messages", "c1 5 answered"),
+    ("F14", NoSnapshotOnRequest, "source_takes_a_snapshot_for_a_damaged_replica", "R1 ready"),
+    ("F14", RepairPostponesVote, "replica_votes_while_its_state_arrives", "R2 view 1"),
+    ("C20", DeclineInSilence, "two_damaged_replicas_fetch_from_the_third", "R2 primary"),
+    ("C20", LeaveInSilence, "last_older_binary_leaves_without_a_timeout", "c1 1 = nil"),
+    ("C20", LeaveInSilence, "successor_is_not_one_that_is_shutting_down", "R2 primary"),
+    ("R11", CountWhoDeclines, "last_state_is_not_removed", "R0 epoch 0"),
+    ("C21", CountViewsThatWorked, "handovers_do_not_slow_the_next_view_change", "R2 primary"),
+    ("L5", GiveWayToFormerPrimary, "earlier_release_leaves_without_a_timeout", "c1 1 = nil"),
+    ("L5", HandOverInVain, "hand_over_to_a_newer_binary_is_refused", "R0 view 4294967296"),
+    (
+        "B8",
+        SteerByOwnClock,
+        "wrong_clock_that_leads_does_not_speed_up_the_time",
+        "R0 time at most 299s",
+    ),
+    (
+        "B8",
+        SilenceConfirmsClock,
+        "time_does_not_jump_without_a_second_clock",
+        "R1 time at most 10s",
+    ),
+    (
+        "B8",
+        JumpBeforeReports,
+        "clock_that_is_behind_does_not_hide_the_downtime",
+        "R1 time at least 86400s",
+    ),
+    ("B19", SnapshotByIntervalAlone, "log_stays_within_its_memory", "c1 12 answered"),
 ];
 
 /// The same for scenarios in which a checker notices first, with the name of its property.
@@ -100,6 +128,9 @@ const CHECKED_RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("L1", ExecuteBeforeInherited, "new_primary_executes_after_the_inherited_log", "L results"),
     ("L2", KeepUnloggedResults, "results_that_were_not_logged_end_with_their_view", "L results"),
     ("L3", ExecutePastEviction, "request_behind_an_eviction_is_not_executed", "L results"),
+    ("F14", GiveUpLogWithState, "damaged_replica_hands_its_log_to_one_that_lags", "J6 monotone"),
+    ("F14", CutLogAtRepair, "repair_keeps_the_entries_above_the_snapshot", "J3 durability"),
+    ("C20", LeadAlthoughDeclining, "two_damaged_replicas_fetch_from_the_third", "panic"),
 ];
 
 /// Returns every switch with each of its scenarios.

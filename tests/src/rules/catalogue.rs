@@ -20,7 +20,7 @@ pub const RULES: &[Rule] = &[
     rule("B5", "An operation is committed once a quorum of distinct replicas has acknowledged it in the current view, even if it was proposed in an earlier view."),
     rule("B6", "A backup accepts a commit-number only up to the end of its log for the current view, and executes every operation up to that point."),
     rule("B7", "The commit-number and the number of the last executed operation never decrease."),
-    rule("B8", "The primary assigns replicated time, which increases with every operation, also across views. It follows a monotonic clock, and jumps only over a period in which the group was stopped."),
+    rule("B8", "The primary assigns replicated time, which increases with every operation, also across views. It follows a monotonic clock, and jumps only over a period in which the group was stopped. Only a majority of the wall clocks can move it."),
     rule("B9", "A request is forwarded at most once. The replica that received it from the client sends the reply."),
     rule("B11", "Unacknowledged entries are retransmitted. A stale heartbeat does not count as proof that the primary is alive."),
     rule("B12", "The pipeline and all queues are bounded. Work that exceeds their capacity waits or is rejected."),
@@ -29,6 +29,7 @@ pub const RULES: &[Rule] = &[
     rule("B15", "Every replica knows which replicas are reachable. The primary observes this directly and reports it to the backups."),
     rule("B16", "The primary announces a large advance of the commit-number immediately, and a small one with the next proposal or heartbeat. Once a snapshot has 16 MiB, every advance counts as large."),
     rule("B18", "Backups ping each other, and every replica reports how many more failures the group can survive. An unconfirmed link counts as broken."),
+    rule("B19", "A log that fills half of its memory starts a snapshot, and one that fills all of it waits for that."),
     // View change.
     rule("C1", "A view change never waits indefinitely. Votes and logs are retransmitted, and the next view is tried after a timeout."),
     rule("C2", "A replica enters a higher view immediately. A single vote to leave the current view does not make the receiver leave it.")
@@ -56,6 +57,8 @@ pub const RULES: &[Rule] = &[
     // State transfer.
     rule("C19", "A quorum with the whole log does not wait for a next primary that is behind, is recovering, or has a slow link.")
         .also(&["tests/it/capacity.rs: outages_end_after_two_overlapping_faults", "vsr-actor/replica/tests/it/replica/slow_replicas.rs: a_view_starts_within_five_timeouts_whichever_backups_catch_up"]),
+    rule("C20", "A replica that is shutting down or has no state tells the others, is not chosen as a successor, and passes on a view that it would lead."),
+    rule("C21", "Only a view that has failed lengthens the wait for the next. One that has committed operations or has ended in a handover does not."),
     rule("D1", "State transfer within the current view only appends to the log."),
     rule("D2", "Requesting the log of a newer view does not change the requester's state. A late response from an earlier view is dropped."),
     rule("D3", "A replica does not vote or acknowledge on the basis of an incomplete transfer. It may still take part in a view change with its unchanged log.")
@@ -89,6 +92,8 @@ pub const RULES: &[Rule] = &[
     rule("F10", "In VIEW-DURABLE mode the view is durable but the log is not. A replica never recovers into a lower view."),
     rule("F11", "A group that has lost more logs than it can tolerate stops and reports why."),
     rule("F13", "The primary notifies a replica whose storage was rolled back. That replica recovers as if it had lost its log, in a view higher than any it could have promised."),
+    rule("F14", "A replica whose state is damaged keeps its log and its vote, and serves that log. It fetches a snapshot, keeps the entries above it, and applies nothing until then.")
+        .also(&["tests/it/exploration.rs: damaged_states_lose_nothing"]),
     later("F12", "A log whose tail may be lost is trusted up to its durable commit-number.", "this mode is not implemented"),
     // Reads.
     rule("G1", "A read that is submitted as an operation in the log sees the current state.")
@@ -130,7 +135,7 @@ pub const RULES: &[Rule] = &[
         "R10",
         "Each seed, restore and force starts a history with a random id. A replica gives up its data only for its own history, or for one that names it as predecessor.",
     ),
-    rule("R11", "A reconfiguration is proposed only if a quorum of the next voters has responded within a timeout, is connected, and lags by at most one pipeline of operations and bytes."),
+    rule("R11", "A reconfiguration is proposed only if a quorum of the next voters has responded within a timeout, is connected, does not decline to lead, and lags by at most one pipeline of operations and bytes."),
     rule("R12", "A primary can hand over to a chosen replica without votes. After a timeout it drops the writes in flight from its log. It stays if the successor is behind or the log makes no progress."),
     rule("R13", "Replicas do not wait for the first primary of an epoch if they already abandoned that primary in the previous epoch."),
     rule(
@@ -145,7 +150,7 @@ pub const RULES: &[Rule] = &[
     rule("L2", "Results that are not in the log end with their view, and so does the state that they lead to. A result in parts takes effect with its last part."),
     rule("L3", "The requests behind a registration that may evict a session are executed only when it is applied. A request of an evicted session is not executed."),
     rule("L4", "A group begins to log results when it is new or activates a version, if all reachable members can. Every replica then takes a snapshot, and one that cannot log results stops."),
-    rule("L5", "In a group that logs results, a primary whose version is not active hands over to a reachable voter with a lower version."),
+    rule("L5", "In a group that logs results, a primary whose version is not active hands over to a reachable voter with a lower version, unless that is shutting down. A handover that would be undone in this way is refused."),
     // Flow control.
     rule("W1", "The data for a peer leaves only while its window has room. Receipts free the window, and its size follows the measured rate of the link.")
         .also(&["tests/it/capacity.rs: outages_end_after_their_causes"]),

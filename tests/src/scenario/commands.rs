@@ -292,6 +292,9 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     if modes.contains(&"pausing-snapshots") {
         stage.world.hosts.iter_mut().for_each(|host| host.pauses = true);
     }
+    if modes.contains(&"records") {
+        stage.world.hosts.iter_mut().for_each(|host| host.disk.has_records = true);
+    }
     if modes.contains(&"late-work") {
         stage.world.hosts.iter_mut().for_each(|host| host.works.pace = Pace::Late);
     }
@@ -301,7 +304,8 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     Ok(())
 }
 
-const MODES: [&str; 10] = [
+const MODES: [&str; 11] = [
+    "records",
     "late-work",
     "unformed",
     "view-durable",

@@ -58,6 +58,10 @@ pub(super) fn set(config: &mut Config, name: &str, value: &str) -> Result<(), St
         "segment_bytes" => {
             config.segment_bytes = value.parse().map_err(|_| format!("{value} is not a number"))?
         }
+        "log_memory_bytes" => {
+            config.log_memory_bytes =
+                Some(value.parse().map_err(|_| format!("{value} is not a number"))?)
+        }
         "probes_links" => config.probes_links = value == "yes",
         "can_log_results" => config.can_log_results = value == "yes",
         "holds_version" => config.holds_version = value == "yes",
@@ -91,6 +95,7 @@ pub(crate) fn options(config: &Config) -> Vec<String> {
     if config.segment_bytes != usual.segment_bytes {
         options.push(format!("segment_bytes={}", config.segment_bytes));
     }
+    options.extend(config.log_memory_bytes.map(|bytes| format!("log_memory_bytes={bytes}")));
     if config.probes_links {
         options.push("probes_links=yes".into());
     }

@@ -47,6 +47,8 @@
 //!
 //! With `cluster 3 manual-snapshots pausing-snapshots`, a replica applies nothing while it writes a snapshot.
 //!
+//! With `cluster 3 records`, `rot R1 snapshot` damages only the state, and R1 starts with its log.
+//!
 //! With `cluster 3 can_log_results=yes`, the primary executes requests and logs their results, unless its
 //! binary has version 1. `work R0 manual` withholds them until `work R0 automatic`, and with `late-work` they
 //! arrive some turns later.

@@ -44,6 +44,9 @@ pub(super) fn lines(
     if world.hosts.iter().any(|host| host.snapshots != Storage::Immediate) {
         cluster += " manual-snapshots";
     }
+    if world.hosts.iter().any(|host| host.disk.has_records) {
+        cluster += " records";
+    }
     if world.hosts.iter().any(|host| host.pauses) {
         cluster += " pausing-snapshots";
     }

@@ -16,6 +16,13 @@ impl Course {
         }
         let pause = self.prng.delay(self.swarm.fault_mean) + 1;
         self.queue.at(self.now + pause, Event::Fault);
+        if self.swarm.has_records && self.damage.chance(250) {
+            self.damage_states();
+        }
+        if self.damage.chance(300) {
+            self.set_wrong_clock();
+        }
+
         let Faults { crashes, partitions, pauses, .. } = self.swarm.faults;
         match self.prng.below(if self.swarm.clock_faults { 24 } else { 20 }) {
             0..9 if !crashes => {}

@@ -5,6 +5,7 @@
 
 mod clients;
 mod clock;
+mod damage;
 mod drills;
 mod faults;
 mod histories;
@@ -17,6 +18,7 @@ mod reads;
 mod storage;
 mod swarm;
 mod tasks;
+mod wrong_clock;
 
 pub use phases::{Report, messages, picture, run};
 pub(crate) use phases::{draw_subject, record, run_subject};
@@ -190,6 +192,8 @@ pub struct Course {
     rollbacks_left: u64,
     /// And about drills.
     drills: Prng,
+    /// And about damaged states and the wrong clock.
+    damage: Prng,
     now: u64,
     faults: bool,
     /// Events so far: a world that spins without getting anywhere is found by it.
@@ -226,6 +230,7 @@ impl Course {
         world.checkers.unchecked = options.unchecked;
         let mode = if swarm.forgets { StorageMode::ViewDurable } else { StorageMode::Durable };
         world.equip(mode, options.storage);
+        world.hosts.iter_mut().for_each(|host| host.disk.has_records = swarm.has_records);
         let site = |prng: &mut Prng| {
             let (monotonic, skew) = (prng.below(1 << 40), prng.below(swarm.heartbeat_timeout));
             let mut clock = Clock::new(monotonic, skew, prng.below(swarm.drift_ppm + 1));
@@ -250,6 +255,7 @@ impl Course {
             programs: Prng::new(mix(seed.rotate_left(32))),
             rollbacks_left: mix(seed.rotate_left(48)) % 4,
             drills: Prng::new(mix(seed.rotate_left(16))),
+            damage: Prng::new(mix(seed.rotate_left(8))),
             now: 0,
             faults: true,
             events: 0,
@@ -464,6 +470,7 @@ impl Course {
             self.schedule_turn(replica);
         }
         self.schedule_timer(replica);
+        self.check_time(replica)?;
         let has_leases = self.swarm.replicated.lease_ms > 0 && !self.world.checkers.unchecked;
         if has_leases { self.check_leases(replica) } else { Ok(()) }
     }

@@ -199,6 +199,10 @@ impl Course {
         // Who has lost its memory needs the others to get it back, and may need to be left out.
         let without_memory = self.world.without_memory();
         let count = count.min(((replicas - 1) / 2).saturating_sub(without_memory));
+        // A replica without a state cannot lead, so one that has it must be among the healed.
+        if self.world.hosts.iter().any(|host| host.disk().lacks_state()) {
+            return;
+        }
         let Faults { crashes, partitions, .. } = self.swarm.faults;
         let deaf = match self.prng.below(4) {
             0 if crashes => false,

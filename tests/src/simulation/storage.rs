@@ -81,7 +81,7 @@ impl Course {
             4..6 if self.swarm.disk.rot && self.world.may_lose_memory(victim) => {
                 let index = self.prng.index(self.world.hosts[victim].disk().frames());
                 let zeroed = self.prng.chance(300);
-                let rot = if self.prng.chance(300) {
+                let rot = if self.prng.chance(300) && !self.swarm.has_records {
                     Rot::Snapshot
                 } else {
                     Rot::Frame { index, zeroed }

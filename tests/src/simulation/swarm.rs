@@ -30,6 +30,7 @@ pub(super) struct Swarm {
     /// How often the primary of an idle group speaks at least, if it may become quieter.
     pub(super) idle_heartbeat_interval: Option<u64>,
     pub(super) limits: Limits,
+    pub(super) log_memory_bytes: Option<u64>,
     pub(super) segment_bytes: u64,
     /// The machine that runs a release without flow control.
     pub(super) earlier_release: Option<usize>,
@@ -80,6 +81,10 @@ pub(super) struct Swarm {
     pub(super) drift_ppm: u64,
     /// Clocks jump and stop; where there are leases only the time of day does.
     pub(super) clock_faults: bool,
+    /// The only machine whose time of day is set. Its group compares clocks, and keeps its members.
+    pub(super) wrong_clock: Option<usize>,
+    /// Whether states are damaged apart from their logs.
+    pub(super) has_records: bool,
     pub(super) disk: DiskFaults,
     /// The versions of the state machine that programs know before and after they are replaced, one machine
     /// after the other.
@@ -178,7 +183,16 @@ impl Swarm {
         let segment_bytes = if may_differ { flow.pick(&[128, 512, 4096]) } else { 1 << 40 };
         let earlier_release =
             (may_differ && flow.chance(200)).then(|| flow.index(replicas + newcomers));
+        let mut harm = Prng::new(flow.bits());
+        let may_set_clock = may_differ && drills && faults.clocks && !changes && replicas > 1;
+        let wrong_clock = (may_set_clock && harm.chance(800)).then(|| harm.index(replicas));
+        let has_records = may_differ && faults.crashes && faults.disk && harm.chance(600);
         Self {
+            log_memory_bytes: may_differ
+                .then(|| harm.pick(&[None, None, Some(6000), Some(30_000)]))
+                .flatten(),
+            wrong_clock,
+            has_records,
             segment_bytes,
             earlier_release,
             drills,
@@ -220,7 +234,7 @@ impl Swarm {
             ignore_room: prng.chance(200),
             wire: prng.chance(50),
             drift_ppm: prng.pick(&drifts),
-            clock_faults: prng.chance(500) && faults.clocks,
+            clock_faults: prng.chance(500) && faults.clocks && wrong_clock.is_none(),
             disk: DiskFaults::draw(prng, heartbeat_timeout, every),
             limits,
             replicated,
@@ -240,6 +254,7 @@ impl Swarm {
             config.heartbeat_timeout = Duration::from_nanos(self.heartbeat_timeout);
             config.idle_heartbeat_interval = self.idle_heartbeat_interval.map(Duration::from_nanos);
             config.limits = self.limits.clone();
+            config.log_memory_bytes = self.log_memory_bytes;
             config.segment_bytes =
                 if self.earlier_release == Some(id.0 as usize) { 0 } else { self.segment_bytes };
             config.replicated = self.replicated;

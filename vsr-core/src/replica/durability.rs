@@ -352,8 +352,8 @@ impl Replica {
     /// Trims the log below a snapshot. It keeps a tail, so that a slightly lagging replica does not
     /// need the whole snapshot (rule E2).
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
-        let limits = &self.config.limits;
-        let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
+        let (ops, bytes) = self.tail_to_keep();
+        let kept = self.log.trim_point(snapshot, ops, bytes);
         let through = if self.mutated(Mutation::KeepNoTail) { snapshot } else { kept };
         if through > self.log.base() {
             self.trim_and_keep(through);
@@ -366,7 +366,14 @@ impl Replica {
         let limits = &self.config.limits;
         let too_large =
             self.log.bytes() > limits.log_bytes_max && !self.mutated(Mutation::BoundByOpsAlone);
-        self.log.op().0 - self.log.base().0 > limits.log_ops_max || too_large
+        self.log.op().0 - self.log.base().0 > limits.log_ops_max
+            || too_large
+            || self.log_exceeds_memory()
+    }
+
+    #[inline]
+    fn log_exceeds_memory(&self) -> bool {
+        self.config.log_memory_bytes.is_some_and(|bytes_max| self.log.memory() > bytes_max)
     }
 
     /// Whether appending must wait, because the storage is slow or the full log waits for a snapshot.
@@ -387,7 +394,12 @@ impl Replica {
     }
 
     fn snapshot_will_come(&self) -> bool {
-        self.snapshot_in_progress() || self.snapshot_is_owed() || self.snapshot_is_due_in_the_log()
+        // A log beyond its memory has more than half of that above the snapshot, so applying it makes one due.
+        self.snapshot_in_progress()
+            || self.snapshot_is_owed()
+            || self.snapshot_is_due_in_the_log()
+            || self.log_exceeds_memory()
+            || !self.has_state()
     }
 
     /// Whether the whole log, and the view it belongs to, are durable (rule F1).

@@ -173,7 +173,9 @@ impl Replica {
                 self.on_get_state(sender, view, after, hash, kind.nonce(), held)
             }
             GetStateKind::Reminder => self.on_reminder(sender, view, after),
-            GetStateKind::Version(kind) => self.on_version_message(sender, kind, (after, hash)),
+            GetStateKind::Version(kind) => {
+                self.on_version_message(sender, kind, (after, hash), held)
+            }
             // The highest offset marks a write, which may take longer than a fetch.
             GetStateKind::Writing => self.hear_get_state(sender, view, after, u64::MAX),
             GetStateKind::Fetching => self.hear_get_state(sender, view, after, offset_of(held)),

@@ -4,11 +4,12 @@
 //!
 //! - `operation`: normal operation, from admitting a request to applying it. Start with `normal`.
 //! - `failover`: heartbeats, timeouts and the view change.
-//! - `repair`: state transfer, snapshot transfer and the recovery of a lost log.
+//! - `repair`: state transfer, snapshot transfer, and the recovery of a lost log or a damaged state.
 //! - `reconfiguration` and `formation`: changing the membership, and creating a group.
 //! - `reads` and `leases`: reads that bypass the log.
 //! - `durability`: the state of the storage, on which messages and commits wait.
 //! - `flow`: flow control between replicas.
+//! - `clocks` and `memory`: the clock that replicated time follows, and the bounds on memory.
 //! - `messages` and `turn`: the dispatch of messages, and the order of the work that ends a turn.
 //!
 //! Comments cite rules such as "rule C6", which `docs/internals/rules.md` lists with their tests. A condition
@@ -16,12 +17,14 @@
 //! scenario notices. Both return `false` without the feature `inject`, so read them as `false`.
 
 mod checks;
+mod clocks;
 mod description;
 mod durability;
 mod failover;
 mod flow;
 mod formation;
 mod leases;
+mod memory;
 mod messages;
 mod observing;
 mod operation;
@@ -44,7 +47,7 @@ use crate::{
     input::{Input, LogState, Restored},
     log::{Log, Point},
     membership::{Membership, Record},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     quorum::{logs_needed, quorum},
     rng::Rng,
     run::{Request, Run},
@@ -57,6 +60,7 @@ use crate::{
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 #[cfg(feature = "inject")]
 pub use checks::test_hooks::Timer;
+use clocks::Clocks;
 pub use description::DescriptionMessage;
 use durability::{Durability, Formation};
 pub use failover::hand_over::HandOverError;
@@ -128,6 +132,8 @@ pub struct Replica {
     sessions: Sessions,
     /// The latest durable snapshot.
     snapshot: Option<Arc<Snapshot>>,
+    /// The op-number of the stored snapshot, while its state is damaged (rule F14).
+    lost_state: Option<OpNumber>,
 
     /// The votes to leave `view`.
     votes: Votes,
@@ -163,6 +169,7 @@ pub struct Replica {
     reads: Reads,
     timers: Timers,
     time: ReplicatedTime,
+    clocks: Clocks,
     /// The replicated time of the next tick (rule P16).
     next_tick: Option<u64>,
 
@@ -205,8 +212,38 @@ impl Replica {
     /// inconsistent. Nothing has been sent or written in that case.
     pub fn start(
         now: Now,
+        config: Config,
+        restored: Restored,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Self, StartError> {
+        Self::start_from(now, config, restored, true, effects)
+    }
+
+    /// Like [`start`](Self::start), for a host that cannot restore the state of the stored snapshot, although the log is
+    /// intact (rule F14).
+    ///
+    /// The replica keeps its log and its vote, and fetches a snapshot from another. Until its
+    /// [`InstallSnapshot`](Effect::InstallSnapshot), it applies nothing, refuses its clients and does not lead.
+    ///
+    /// # Errors
+    /// The same as for [`start`](Self::start).
+    pub fn start_without_state(
+        now: Now,
+        config: Config,
+        mut restored: Restored,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Self, StartError> {
+        if config.switched_off(RuleSwitch::GiveUpLogWithState) {
+            restored.log = LogState::Lost;
+        }
+        Self::start_from(now, config, restored, false, effects)
+    }
+
+    fn start_from(
+        now: Now,
         mut config: Config,
         restored: Restored,
+        has_state: bool,
         effects: &mut Vec<Effect>,
     ) -> Result<Self, StartError> {
         config.validate()?;
@@ -272,7 +309,11 @@ impl Replica {
             });
         }
 
-        let (sessions, replies, activation) = match &restored.snapshot {
+        // Without its state, the snapshot only says where the log begins.
+        let lost_state = (!has_state && restored.snapshot.is_some()).then_some(base.op);
+        let snapshot = restored.snapshot.filter(|_| has_state);
+
+        let (sessions, replies, activation) = match &snapshot {
             Some(snapshot) => {
                 let replicated = restore_replicated(snapshot, record.membership.as_ref())?;
                 (
@@ -285,7 +326,8 @@ impl Replica {
         };
         // The state machine restarts from the snapshot, so every later operation is applied again
         // (rule E4).
-        let replayed_from = if config.mutated(Mutation::SuppressReplay) { commit } else { base.op };
+        let applied = snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
+        let replayed_from = if config.mutated(Mutation::SuppressReplay) { commit } else { applied };
 
         let formation = match (&record.membership, record.formed) {
             (None, _) => Formation::Known,
@@ -314,7 +356,8 @@ impl Replica {
             versions: alloc::vec![activation],
             ends_epoch: false,
             sessions,
-            snapshot: restored.snapshot,
+            snapshot,
+            lost_state,
             votes: Votes::new(config.members.len()),
             peers: Peers::default(),
             links: Links::new(config.members.len()),
@@ -335,6 +378,7 @@ impl Replica {
             reads: Reads::default(),
             timers: Timers::starting(now.monotonic),
             time: ReplicatedTime::restored(log.end().timestamp, now.monotonic),
+            clocks: Clocks::default(),
             next_tick: None,
             leaving: false,
             observed: true,

@@ -54,6 +54,9 @@ pub enum Unready {
         "rival: another group runs in this cluster after a second restore, seed or force; stop the replicas of the one you do not want"
     )]
     Rival,
+    /// The replica's stored state is damaged. It keeps its log and its vote, and fetches the state from another replica.
+    #[error("damaged: this replica has its log, and is fetching its state from the others")]
+    Damaged,
 }
 
 /// A replica whose log lacks more committed operations than this is behind immediately. Otherwise it gets a
@@ -133,6 +136,9 @@ impl Replica {
         let applied = self.commits.last_applied();
         let is_late = match &self.mode {
             _ if self.leaving => return Some(Unready::Leaving),
+            Mode::Backup(_) | Mode::ViewChange(_) if !self.has_state() => {
+                return Some(Unready::Damaged);
+            }
             Mode::Bootstrapping(_) if self.config.joins => return Some(Unready::Outside),
             Mode::Bootstrapping(_) => return Some(Unready::Forming),
             Mode::ViewChange(_) if self.is_suspended() => return Some(Unready::Rival),

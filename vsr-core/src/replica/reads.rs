@@ -156,6 +156,10 @@ impl Replica {
             return self.refuse_read(id, Refusal::Overloaded);
         }
 
+        if !self.has_state() {
+            return self.refuse_read(id, Refusal::NoPrimary);
+        }
+
         // The client has named the op-number that it must see, so this read needs neither a primary
         // nor a quorum.
         if let ReadKind::After(op) = kind

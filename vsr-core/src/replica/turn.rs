@@ -36,6 +36,7 @@ impl Replica {
                     replica.give_way_to_older_binary();
                 }
                 replica.hand_over_when_ready();
+                replica.skip_declined_view();
 
                 replica.propose();
                 replica.acknowledge();

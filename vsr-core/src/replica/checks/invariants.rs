@@ -23,7 +23,9 @@ impl Replica {
         assert!(applied <= emitted, "nothing is applied before it was given to the host");
         assert!(emitted <= self.commit, "nothing is given to the host before it is committed");
         assert!(self.commit <= op, "the commit-number never passes the op-number");
-        assert!(self.log.base() <= emitted, "nothing is trimmed before it was applied");
+        let covered = self.lost_state.unwrap_or(emitted);
+        assert!(self.log.base() <= covered, "nothing is trimmed before it was applied");
+        assert!(self.has_state() || emitted == OpNumber(0), "nothing is applied to a lost state");
         assert!(
             self.log.point_at(self.commit).is_some(),
             "the commit-number is the end of an entry"
@@ -42,7 +44,7 @@ impl Replica {
         assert!(self.durability.view() <= self.view, "the durable view is not above the view");
         assert!(self.durability.op() <= op, "no more is durable than there is");
         let durable = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
-        let snapshot = durable.max(self.durability.snapshot_in_flight());
+        let snapshot = self.lost_state.unwrap_or(durable).max(self.durability.snapshot_in_flight());
         assert!(self.log.base() <= snapshot, "the log begins at or below a snapshot");
 
         match &self.mode {
@@ -53,6 +55,7 @@ impl Replica {
                     "the view decides who is primary"
                 );
                 assert_eq!(self.log_view, self.view, "normal means: with the log of the view");
+                assert!(self.has_state(), "a primary has a state");
                 assert!(primary.queue.len() <= self.queue_max(), "the queue is within its bounds");
                 let bytes: usize = self.log.entries_after(self.commit).map(Entry::bytes).sum();
                 assert_eq!(

@@ -56,6 +56,7 @@ impl Replica {
             ends_epoch,
             sessions,
             snapshot,
+            lost_state,
             votes,
             peers: _,
             links: _,
@@ -76,6 +77,7 @@ impl Replica {
             reads,
             timers,
             time: _,
+            clocks: _,
             next_tick,
             leaving,
             observed: _,
@@ -90,7 +92,7 @@ impl Replica {
 
         (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op)
             .hash(hasher);
-        (log, commit, commits, sessions, snapshot).hash(hasher);
+        (log, commit, commits, sessions, snapshot, lost_state).hash(hasher);
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served)
             .hash(hasher);
         log_source.hash(hasher);

@@ -16,6 +16,7 @@
 //! Feeding another replica is not in this list, because that can take any time. So a quorum with the whole log
 //! passes over a next primary that is behind, and over one whose link is too slow for their logs.
 
+use super::timers::Attempts;
 use crate::{
     event::Event,
     id::{Now, ReplicaId, Time, ViewNumber},
@@ -86,6 +87,12 @@ impl Replica {
 
             (Sign::Fetched(_), _) if self.mutated(Mutation::TransferIsNoLife) => false,
             (Sign::Fetched(_), Mode::Recovering(_)) => true,
+            // A backup that fetches only its state has the whole log, and may be needed to replace its primary.
+            (Sign::Fetched(_), Mode::Backup(_))
+                if !self.has_state() && !self.switched_off(RuleSwitch::RepairPostponesVote) =>
+            {
+                false
+            }
             (Sign::Fetched(view), _) => view == self.view,
 
             (Sign::AnswerArriving(_), Mode::Recovering(_)) => fetched_view().is_some(),
@@ -103,8 +110,8 @@ impl Replica {
 
     /// Whether every voter has had its turn. Then no single replica is to blame, and a view must get the time that it
     /// needs (rule C19).
-    fn has_tried_all_primaries(&self) -> bool {
-        self.timers.attempts as usize > self.replicas()
+    pub(super) fn has_tried_all_primaries(&self) -> bool {
+        self.timers.attempts.all as usize > self.replicas()
     }
 
     /// Makes a next primary that is far behind vote against its own view, which the others join at once (rule C19).
@@ -171,6 +178,9 @@ impl Replica {
             // A learner cannot vote, but the group may have moved on without it (rule R6).
             return self.gossip_to_all();
         }
+        if self.declines_view() {
+            return self.skip_view();
+        }
         if !(is_in_view_change && self.mutated(Mutation::NoViewChangeTimeout)) {
             self.cast_vote();
         }
@@ -205,21 +215,30 @@ impl Replica {
     /// Resets the backoff once the view has proved stable. A view that a primary led only briefly, because of
     /// one-way links, counts as a failed attempt.
     pub(crate) fn forget_attempts_if_view_lasts(&mut self) {
-        if self.timers.attempts == 0 && self.timers.gives_way_at == Time(0) {
+        if self.timers.attempts.all == 0 && self.timers.gives_way_at == Time(0) {
             return;
         }
 
         let bound = self.config.heartbeat_timeout * LASTING_TIMEOUTS;
         if self.now.monotonic >= self.timers.normal_since.after(bound) {
-            self.timers.attempts = 0;
+            self.timers.attempts = Attempts::default();
             if matches!(self.mode, Mode::Backup(_)) {
                 self.timers.gives_way_at = Time(0);
             }
         }
     }
 
+    /// Resets the backoff, because the view that ends has worked: it has committed operations of its own, or its
+    /// primary has handed over (rule C21).
+    pub(super) fn forget_attempts(&mut self) {
+        if !self.switched_off(RuleSwitch::CountViewsThatWorked) {
+            self.timers.attempts = Attempts::default();
+        }
+    }
+
     fn with_backoff(&self, timeout: Duration) -> Duration {
-        let doublings = self.timers.attempts.saturating_sub(1).min(BACKOFF_DOUBLINGS_MAX);
+        let Attempts { all, declined } = self.timers.attempts;
+        let doublings = (all - declined).saturating_sub(1).min(BACKOFF_DOUBLINGS_MAX);
         timeout * (1 << doublings)
     }
 }

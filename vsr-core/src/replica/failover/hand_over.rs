@@ -34,8 +34,10 @@ pub enum HandOverError {
         /// The current or the next primary.
         primary: ReplicaId,
     },
-    /// The requested successor is not a voter, or is unreachable.
-    #[error("{id} cannot become primary: it is not a voter, or is unreachable")]
+    /// The requested successor is not a voter, is unreachable or shutting down, or has a damaged state.
+    #[error(
+        "{id} cannot become primary: it is not a voter, or is unreachable, stopping or damaged"
+    )]
     NotHere {
         /// The requested successor.
         id: ReplicaId,
@@ -56,6 +58,16 @@ pub enum HandOverError {
     TimedOut {
         /// The successor.
         id: ReplicaId,
+    },
+    /// The successor would give the role away again at once, because the oldest binary leads during a deploy.
+    #[error(
+        "{id} cannot stay primary while {older} runs a binary with a lower version: upgrade or stop {older} first"
+    )]
+    OlderBinary {
+        /// The successor.
+        id: ReplicaId,
+        /// The voter to which the role would go.
+        older: ReplicaId,
     },
 }
 
@@ -109,8 +121,25 @@ impl Replica {
     /// reports. A backup that names itself asks its primary to hand over.
     ///
     /// # Errors
-    /// Returns an error if this replica is not the primary, or if no suitable successor is reachable.
+    /// Returns an error if this replica is not the primary, if no suitable successor is reachable, or if the successor
+    /// would not keep the role.
     pub fn hand_over(
+        &mut self,
+        now: Now,
+        to: Option<ReplicaId>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<ReplicaId, HandOverError> {
+        let mut result = Err(HandOverError::Nobody);
+        self.within(now, effects, |replica| {
+            result = replica.check_successor_stays(to).and_then(|()| replica.choose_successor(to));
+        });
+        result
+    }
+
+    /// For `vsr-actor`: like [`hand_over`](Self::hand_over), for a primary whose disk holds up the group. Even a newer
+    /// binary leads better than that.
+    #[doc(hidden)]
+    pub fn hand_over_at_any_rate(
         &mut self,
         now: Now,
         to: Option<ReplicaId>,
@@ -178,29 +207,7 @@ impl Replica {
             return Ok(self.config.replica);
         }
 
-        let Mode::Primary(primary) = &self.mode else { return Err(HandOverError::Nobody) };
-        // A voter that has not answered in this view yet is a candidate too. If it is dead, it
-        // never acknowledges the log, and so never gets the role.
-        let is_new = |place: usize| {
-            primary.progress[place].heard.is_none()
-                || self.switched_off(RuleSwitch::HandOverToSilent)
-        };
-        let may_lead =
-            |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
-        let voters = self.other_voters().filter(may_lead);
-        let candidates = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
-
-        // An older binary comes first (rule L5), then the longest acknowledged log. Among equal
-        // voters, the next in view order wins.
-        let view_order = |place: usize| (place < self.roles.me, place);
-        let best = candidates.max_by_key(|place| {
-            (
-                Reverse(self.rank_of_binary(*place)),
-                primary.progress[*place].acked,
-                Reverse(view_order(*place)),
-            )
-        });
-        let Some(successor) = best else {
+        let Some(successor) = self.best_successor(to) else {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));
         };
 
@@ -212,6 +219,47 @@ impl Replica {
             primary.hand_over = HandOver::Pending(Pending { successor, until, acked, advancing });
         }
         Ok(self.id_of(successor))
+    }
+
+    /// Refuses a successor that would give way to an older binary (rule L5).
+    fn check_successor_stays(&self, to: Option<ReplicaId>) -> Result<(), HandOverError> {
+        let Some(successor) = self.best_successor(to) else { return Ok(()) };
+        match self.older_binary_than(successor) {
+            Some(older) if !self.switched_off(RuleSwitch::HandOverInVain) => {
+                Err(HandOverError::OlderBinary {
+                    id: self.id_of(successor),
+                    older: self.id_of(older),
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the voter that this primary would hand over to.
+    fn best_successor(&self, to: Option<ReplicaId>) -> Option<usize> {
+        let Mode::Primary(primary) = &self.mode else { return None };
+        // A voter that has not answered in this view yet is a candidate too. If it is dead, it
+        // never acknowledges the log, and so never gets the role.
+        let is_new = |place: usize| {
+            primary.progress[place].heard.is_none()
+                || self.switched_off(RuleSwitch::HandOverToSilent)
+        };
+        let may_lead =
+            |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
+        let voters =
+            self.other_voters().filter(may_lead).filter(|place| !self.has_declined(*place));
+        let candidates = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
+
+        // An older binary comes first (rule L5), then the longest acknowledged log. Among equal
+        // voters, the next in view order wins.
+        let view_order = |place: usize| (place < self.roles.me, place);
+        candidates.max_by_key(|place| {
+            (
+                Reverse(self.rank_of_binary(*place)),
+                primary.progress[*place].acked,
+                Reverse(view_order(*place)),
+            )
+        })
     }
 
     /// Called at the end of each turn. Does nothing unless a successor is chosen.
@@ -297,6 +345,7 @@ impl Replica {
         }
         self.observe(Event::HandedOver { to: self.id_of(successor), view });
         self.truncate_above(self.commit);
+        self.forget_attempts();
         self.enter_view(view);
         self.call_all_voters();
     }

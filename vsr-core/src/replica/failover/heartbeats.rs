@@ -150,9 +150,13 @@ impl Replica {
     }
 
     /// Prepares for shutdown (rule P2). The primary hands over its role, or steps down if there is no
-    /// successor.
+    /// successor. Any replica declines the role from now on (rule C20).
     pub(crate) fn on_leave(&mut self) {
         self.leaving = true;
+        if self.declines_to_lead() {
+            self.announce_willingness();
+        }
+
         let leads = matches!(&self.mode, Mode::Primary(primary) if !primary.abdicated);
         if leads && (self.mutated(Mutation::LeaveToAnybody) || self.choose_successor(None).is_err())
         {

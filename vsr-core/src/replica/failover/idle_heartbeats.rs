@@ -245,6 +245,7 @@ impl Replica {
         match &self.mode {
             Mode::Backup(backup) => {
                 backup.waking
+                    || self.declines_to_lead()
                     || self.credits.are_used()
                     || !self.reads.is_empty()
                     || self.transfer.is_some()

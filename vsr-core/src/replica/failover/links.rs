@@ -25,7 +25,7 @@ use serde::Serialize;
 const HAS_ROW: u64 = 1 << 63;
 
 /// A row expires after this many rounds without an update.
-const ROW_ROUNDS: u32 = 3;
+pub(crate) const ROW_ROUNDS: u32 = 3;
 
 /// How many more failures a group survives right now, as one replica sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -1,5 +1,6 @@
 //! Detects failures, and changes the primary.
 
+pub(super) mod declining;
 pub(super) mod failure_timer;
 pub(super) mod hand_over;
 pub(super) mod heartbeats;

@@ -2,7 +2,7 @@
 //! [detects a failed primary](super::failure_timer) (rules B11 and C1).
 
 use crate::{
-    id::Time,
+    id::{ReplicaId, Time},
     mutation::Mutation,
     replica::{Mode, Replica},
 };
@@ -19,12 +19,21 @@ pub(crate) struct Timers {
     pub(crate) snapshot_at: Option<Time>,
     /// The end of the lease that this replica has granted (rule G3).
     pub(crate) bound_until: Time,
-    /// The number of view changes since a view last proved stable.
-    pub(crate) attempts: u32,
+    pub(crate) attempts: Attempts,
     /// When this replica last entered normal operation.
     pub(crate) normal_since: Time,
     /// The earliest time at which this replica may hand over to an older binary again (rule L5).
     pub(crate) gives_way_at: Time,
+    /// The primary that this replica has followed last, and when that ended.
+    pub(crate) former_primary: Option<(ReplicaId, Time)>,
+}
+
+/// The view changes since a view last proved stable.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Attempts {
+    pub(crate) all: u32,
+    /// Those that left a view at once, because its primary had declined it.
+    pub(crate) declined: u32,
 }
 
 impl Timers {
@@ -35,9 +44,10 @@ impl Timers {
             postponed_at: Time(0),
             snapshot_at: None,
             bound_until: Time(0),
-            attempts: 0,
+            attempts: Attempts::default(),
             normal_since: now,
             gives_way_at: Time(0),
+            former_primary: None,
         }
     }
 }
@@ -84,6 +94,9 @@ impl Replica {
     /// may depend on a single copy (rules B11 and C1).
     fn on_repeat(&mut self) {
         self.repeat_reads();
+        if self.declines_to_lead() {
+            self.announce_willingness();
+        }
 
         match &self.mode {
             Mode::Bootstrapping(_) => {
@@ -101,6 +114,7 @@ impl Replica {
                 self.wake_again();
                 self.repeat_vote();
                 self.fetch_again();
+                self.fetch_lost_state();
                 self.send_digests();
             }
             Mode::ViewChange(_) => {

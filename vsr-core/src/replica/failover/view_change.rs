@@ -259,6 +259,16 @@ impl Replica {
         assert!(view > self.view, "views only grow");
         self.observe(Event::ViewEntered { from: self.view, to: view });
 
+        let was_declined = self.is_view_declined() && !self.has_tried_all_primaries();
+        let was_normal = matches!(self.mode, Mode::Primary(_) | Mode::Backup(_));
+        if was_normal && self.commit > self.start_op {
+            self.forget_attempts();
+        }
+        if matches!(self.mode, Mode::Backup(_)) {
+            let primary = self.id_of(self.primary_of(self.view));
+            self.timers.former_primary = Some((primary, self.now.monotonic));
+        }
+
         // A transfer for a lower view would change the frozen log (rule D2).
         let stale = self.transfer.as_ref().is_some_and(|transfer| transfer.view < view);
         if stale && !self.mutated(Mutation::KeepStaleTransfer) {
@@ -302,7 +312,8 @@ impl Replica {
         self.update_tolerance();
 
         // The next primary may be down too, so the view change has a timeout of its own (rule C1).
-        self.timers.attempts += 1;
+        self.timers.attempts.all += 1;
+        self.timers.attempts.declined += u32::from(was_declined);
         self.start_failure_timer();
         self.send_do_view_change();
     }
@@ -317,7 +328,12 @@ impl Replica {
 
         let to = self.primary_of(self.view);
         let calls_all = change.calls_all && to != self.roles.me;
+        let has_own_log = change.logs.get(self.roles.me).is_some_and(Option::is_some);
         if !self.log_is_durable() && !self.mutated(Mutation::DoViewChangeBeforePersisted) {
+            return;
+        }
+
+        if self.declines_view() {
             return;
         }
 
@@ -331,9 +347,7 @@ impl Replica {
             self.other_voters().for_each(|voter| self.send_log_to(voter));
         } else if to != self.roles.me {
             self.send_log_to(to);
-        } else if change.logs[self.roles.me].is_none()
-            || self.mutated(Mutation::CountDuplicateVotes)
-        {
+        } else if !has_own_log || self.mutated(Mutation::CountDuplicateVotes) {
             // The next primary counts its own log like any other: once, and only when it is durable
             // (rules A3 and A4).
             let log = self.own_log();
@@ -448,6 +462,9 @@ impl Replica {
             }
             let was_led =
                 matches!(self.mode, Mode::Backup(_)) && from == self.primary_of(self.view);
+            if was_led && self.follows_a_primary() {
+                self.forget_attempts();
+            }
             if was_led && !self.mutated(Mutation::BoundAfterHandOver) {
                 // The primary has left its view, so its lease is over (rule R9).
                 self.timers.bound_until = Time(0);
@@ -646,6 +663,7 @@ impl Replica {
 
         primary.announced = true;
         self.hear_all_now();
+        self.clocks.begin_term();
         let view = self.view;
         let start_op = self.start_op;
         self.observe(Event::LeadershipStarted { view });
@@ -655,6 +673,11 @@ impl Replica {
         // (rule R3).
         if view.in_epoch() > 0 {
             self.others().for_each(|to| self.send_start_view(to, false));
+        }
+
+        // The shutdown may have begun after the log was chosen. Without a successor, this replica keeps the role.
+        if self.declines_to_lead() && !self.has_tried_all_primaries() {
+            _ = self.choose_successor(None);
         }
     }
 

@@ -256,8 +256,10 @@ impl Replica {
 
         let has_other_source =
             self.transfer.is_some() && self.feeder().is_some_and(|feeder| feeder != lane.peer);
-        let wants_entries =
-            matches!(self.mode, Mode::Backup(_)) && self.is_member() && !has_other_source;
+        let wants_entries = matches!(self.mode, Mode::Backup(_))
+            && self.is_member()
+            && self.has_state()
+            && !has_other_source;
         let end = self.log.end();
         let log_end =
             wants_entries.then_some(LogEnd { view: self.view, op: end.op, hash: end.hash });

@@ -20,7 +20,7 @@ impl Replica {
         if let Origin::Request { session, request, .. } = entry.origin(range.start) {
             sessions.finish(sessions.meant(session, any_session), request, reply);
         }
-        commits.note_replies(1);
+        commits.note_replies(1, reply.len());
     }
 
     /// Calls [`applied`](Self::applied) for consecutive operations of one [`Commit`](crate::Effect::Commit),
@@ -58,7 +58,7 @@ impl Replica {
             let bytes_max = self.config.digested_reply_bytes;
             self.digests
                 .roll_all(first, unpacked(replies, ends).map(|reply| digested(reply, bytes_max)));
-            self.commits.note_replies(ends.len());
+            self.commits.note_replies(ends.len(), replies.len());
         } else {
             self.applied_all(first, unpacked(replies, ends));
         }

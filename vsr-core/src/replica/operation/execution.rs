@@ -72,6 +72,7 @@ impl Replica {
             && execution.results.is_empty()
             && self.commits.last_applied() >= execution.barrier
             && !self.awaits_older_binary()
+            && !self.awaits_clocks()
     }
 
     /// Returns the next requests to execute, if this is the primary of a group that logs results. Call it

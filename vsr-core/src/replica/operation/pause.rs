@@ -52,6 +52,7 @@ impl Replica {
             && self.pause.stop_at.is_none_or(|last| emitted < last)
             && !self.pause.is_active
             && !self.is_applying_held()
+            && self.has_state()
     }
 
     /// Makes applying stop after `op`, which must be the end of an entry, until this is called with `None`.

@@ -25,6 +25,7 @@ impl Replica {
     /// Proposes the queued requests in as few entries as the limits allow. Each `Prepare` also carries the
     /// commit-number (rules B1 and B12).
     pub(crate) fn propose(&mut self) {
+        self.ask_for_clocks();
         self.want_tick();
         if self.log.op() == OpNumber(0) {
             self.advance_version();
@@ -75,7 +76,7 @@ impl Replica {
             Mode::Primary(primary) => primary.may_propose() && primary.queue.has_admitted(),
             _ => false,
         };
-        if !wanted || self.has_no_room() || self.awaits_version() {
+        if !wanted || self.has_no_room() || self.awaits_version() || self.awaits_clocks() {
             return None;
         }
         self.take_admitted_run().or_else(|| self.take_ready())
@@ -138,13 +139,7 @@ impl Replica {
         (ops, bytes)
     }
 
-    /// Reports that the machine has slept, and that the monotonic clock did not count that time. The whole
-    /// group may have slept, so the next operation takes its time from the wall clock, as after a restart.
-    pub fn on_wake_up(&mut self) {
-        self.time.lose_track();
-    }
-
-    /// Returns the timestamp for an operation proposed now. It follows this replica's clocks, and is later
+    /// Returns the timestamp for an operation proposed now. It follows the group's clock, and is later
     /// than all earlier ones (rule B8).
     pub(crate) fn replicated_now(&self) -> u64 {
         let Mode::Primary(primary) = &self.mode else { return 0 };
@@ -164,14 +159,18 @@ impl Replica {
     }
 
     fn known_time(&self) -> ReplicatedTime {
-        if self.mutated(Mutation::ForgetStandstill) { self.time.running() } else { self.time }
+        if self.mutated(Mutation::ForgetStandstill) {
+            self.time.running()
+        } else {
+            self.agreed_time()
+        }
     }
 
     /// Reports once when this primary's wall clock is far from replicated time, so that an operator can
     /// correct it.
     pub(crate) fn compare_clocks(&mut self, timestamp: u64) {
         const FAR: Duration = Duration::from_secs(10);
-        let skipped = self.time.skipped(self.now).map(Duration::from_nanos);
+        let skipped = self.agreed_time().skipped(self.now).map(Duration::from_nanos);
         let by = Duration::from_nanos(timestamp.abs_diff(self.now.unix));
         let clock = if by > FAR { self.now.unix.cmp(&timestamp) } else { Ordering::Equal };
 

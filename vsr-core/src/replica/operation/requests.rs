@@ -139,7 +139,7 @@ impl Replica {
                     self.refuse(of, refusal);
                 }
             }
-            Mode::Backup(_) if !self.leaving && self.is_member() => {
+            Mode::Backup(_) if !self.leaving && self.is_member() && self.has_state() => {
                 self.add_to_forward(of, request)
             }
             _ => self.refuse(of, Refusal::NoPrimary),

@@ -1,8 +1,9 @@
 //! The checks that keep a membership change from stopping the group (rule R11).
 //!
 //! The primary changes the voters only if a quorum of the new ones has answered within the last timeout,
-//! needs no snapshot, and lacks at most `pipeline_ops_max` operations and `pipeline_bytes_max` bytes. If the
-//! primary leaves, one of them must also reach a quorum of the others.
+//! needs no snapshot, and lacks at most `pipeline_ops_max` operations and `pipeline_bytes_max` bytes.
+//! One that is shutting down or has no state does not count. If the primary leaves, one of them must also reach a
+//! quorum of the others.
 //!
 //! The checks only count messages that a member has actually sent, not the grace period that keeps a new
 //! primary from stepping down. After a view change or an idle period, the primary may have no recent answers.
@@ -115,7 +116,10 @@ impl Replica {
         let place_of = |member: &Member| now.everybody().position(|known| known == *member);
         let ready = |member: &Member| {
             place_of(member).filter(|place| {
-                self.presence(*place) == Presence::Here && self.has_caught_up(*place)
+                self.presence(*place) == Presence::Here
+                    && self.has_caught_up(*place)
+                    && (!self.has_declined(*place)
+                        || self.switched_off(RuleSwitch::CountWhoDeclines))
             })
         };
 

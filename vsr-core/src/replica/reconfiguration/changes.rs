@@ -13,10 +13,11 @@ use crate::{
     id::{EpochNumber, Hash, Now, OpNumber, ReplicaId},
     membership::Membership,
     message::Body,
-    mutation::{Mutation, RuleSwitch},
+    mutation::Mutation,
     nonces::{GetStateKind, VersionMessage},
     replica::{Mode, Replica},
     run::Run,
+    snapshot::Held,
 };
 use alloc::vec::Vec;
 
@@ -100,6 +101,9 @@ impl Replica {
         }
         if self.has_no_room() {
             return Err(ChangeError::NoRoom);
+        }
+        if self.awaits_clocks() {
+            return Err(ChangeError::Unconfirmed { ids: self.unreported_voters() });
         }
 
         self.put_first(&mut next);
@@ -200,12 +204,10 @@ impl Replica {
         &mut self,
         from: usize,
         kind: VersionMessage,
-        (time, report): (OpNumber, Hash),
+        (after, report): (OpNumber, Hash),
+        held: Option<&Held>,
     ) -> Result<(), Ignored> {
-        if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
-            self.time.hear(time.0 - HAS_TIME, self.now.monotonic);
-        }
-
+        self.hear_readings(self.id_of(from), after, held);
         self.note_release(self.id_of(from), report.0 & HAS_WINDOWS != 0);
         self.on_row(from, kind, report);
         if kind == VersionMessage::Answer {
@@ -218,20 +220,16 @@ impl Replica {
         Ok(())
     }
 
-    /// Builds a version request or response. Its op-number carries this replica's time (rule B8). Older releases
-    /// ignore that or do not answer, because no log reaches it.
+    /// Builds a version request or response. It also carries this replica's clocks (rule B8). Older releases
+    /// ignore those, or do not answer because no log reaches its op-number.
     pub(crate) fn version_message(&self, kind: VersionMessage) -> Body {
-        let time = self.time.testimony(self.now).filter(|_| self.config.probes_links);
-        let after = time.map_or(u64::MAX, |time| HAS_TIME.saturating_add(time));
+        let (after, held) = self.own_readings();
         Body::GetState {
             view: self.view,
-            after: OpNumber(after),
+            after,
             hash: self.own_build(),
             nonce: GetStateKind::Version(kind).nonce(),
-            held: None,
+            held,
         }
     }
 }
-
-/// Marks the op-number of a version message as a time. Older releases send the highest op-number.
-const HAS_TIME: u64 = 1 << 63;

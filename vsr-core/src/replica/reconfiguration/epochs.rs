@@ -186,7 +186,7 @@ impl Replica {
         // the boundary (rule R9).
         self.timers.bound_until =
             if self.mutated(Mutation::KeepLease) { bound_until } else { Time(0) };
-        self.timers.attempts = 0;
+        self.timers.attempts = Default::default();
 
         if self.durability.wanted_formation() < Formation::Formed {
             self.durability.set_formation(Formation::Formed);

@@ -50,6 +50,12 @@ const READS_THIRD_RESULTS: u128 = 1 << 37;
 /// The bit of a binary that logs results, and whose release is later than `bce76742`.
 const READS_FOURTH_RESULTS: u128 = 1 << 38;
 
+/// The bit of a replica that does not want to be the primary (rule C20).
+const DECLINES: u128 = 1 << 39;
+
+/// The bit of a binary that sets [`DECLINES`] when it shuts down. Its release is later than `bce76742`.
+const CAN_DECLINE: u128 = 1 << 40;
+
 /// Each of these bits stands for one more generation of results.
 const GENERATIONS: u128 = READS_LATER_RESULTS | READS_THIRD_RESULTS | READS_FOURTH_RESULTS;
 
@@ -108,7 +114,8 @@ impl Replica {
         let flag = |flag, is_set| if is_set { flag } else { 0 };
         flag(HOLDS, self.config.holds_version)
             | flag(RESULT_FLAGS, self.config.can_log_results)
-            | flag(HAS_WINDOWS, self.has_windows())
+            | flag(HAS_WINDOWS | CAN_DECLINE, self.has_windows())
+            | flag(DECLINES, self.declines_to_lead())
             | flag(REPLAYS_REQUESTS, self.replays_requests())
     }
 
@@ -117,13 +124,13 @@ impl Replica {
     fn replays_requests(&self) -> bool {
         // In a new group, the first operation sets the version.
         let covered = self.snapshot.as_ref().map_or(OpNumber(1), |snapshot| snapshot.op());
-        self.config.can_log_results && !self.logs_results_at(covered.next())
+        self.config.can_log_results && self.has_state() && !self.logs_results_at(covered.next())
     }
 
     /// Records another replica's version report.
     pub(crate) fn on_build(&mut self, id: ReplicaId, report: Hash) {
         let version = report.0 as u32;
-        let flags = report.0 & (HOLDS | REPLAYS_REQUESTS | RESULT_FLAGS);
+        let flags = report.0 & (HOLDS | REPLAYS_REQUESTS | RESULT_FLAGS | DECLINES | CAN_DECLINE);
         let build = Build { id, version, flags, heard: self.now.monotonic };
 
         let known = self.gossip.builds.iter_mut().find(|build| build.id == id);
@@ -136,6 +143,20 @@ impl Replica {
 
         self.gossip.version += u64::from(is_news);
         self.propose_common_version();
+    }
+
+    fn build_of(&self, place: usize) -> Option<&Build> {
+        self.gossip.builds.iter().find(|build| build.id == self.id_of(place))
+    }
+
+    /// Whether a member has lately reported that it does not want to be the primary (rule C20).
+    pub(crate) fn has_declined(&self, place: usize) -> bool {
+        self.build_of(place).is_some_and(|build| build.has(DECLINES) && !self.is_outdated(build))
+    }
+
+    /// Whether a member runs a release that does not report its shutdown.
+    pub(crate) fn stops_in_silence(&self, place: usize) -> bool {
+        self.build_of(place).is_some_and(|build| !build.has(CAN_DECLINE))
     }
 
     /// Returns the highest state machine version that each member's binary supports, for the members that
@@ -248,13 +269,11 @@ impl Replica {
     /// Whether `next` is the first membership to log results (rule L4). A member that is down and cannot do
     /// that stops when it returns.
     pub(crate) fn begins_to_log_results(&self, next: &Membership) -> bool {
-        let is_able = |place: usize| {
-            let report = self.gossip.builds.iter().find(|build| build.id == self.id_of(place));
-            match report.filter(|build| !self.is_outdated(build)) {
+        let is_able =
+            |place: usize| match self.build_of(place).filter(|build| !self.is_outdated(build)) {
                 Some(build) => build.has(CAN_LOG_RESULTS),
                 None => !self.is_awaited(place),
-            }
-        };
+            };
 
         self.config.can_log_results
             && !self.logs_results()

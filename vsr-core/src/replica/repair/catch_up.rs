@@ -2,13 +2,13 @@
 //! log has trimmed since (rule E2).
 //!
 //! These entries are in memory, outside the log and its limits, so a slow replica never blocks the others.
-//! They may grow as large as the snapshot. A transfer therefore finishes, however long it takes, if clients
-//! write more slowly than the link carries data.
+//! They may grow as large as the snapshot, unless the host [bounds their memory](crate::replica::memory). A transfer
+//! then finishes, however long it takes, if clients write more slowly than the link carries data.
 
 use crate::{
     event::Event,
     id::{Hash as LogHash, OpNumber, ReplicaId, Time},
-    log::{Log, Point},
+    log::{ENTRY_BYTES, Log, Point},
     mutation::{Mutation, RuleSwitch},
     replica::Replica,
     snapshot::Snapshot,
@@ -29,9 +29,6 @@ const BYTES_PER_TIMEOUT: u64 = 16 << 20;
 /// A transfer of actors on disk keeps entries up to the size of the whole state divided by this,
 /// because the state can be far larger than memory.
 const WHOLE_SHARE: u64 = 8;
-
-/// The approximate memory of an entry without its operations.
-const ENTRY_BYTES: u64 = 192;
 
 /// What this replica keeps for the others.
 #[derive(Clone, Debug, Default, Hash)]
@@ -209,9 +206,7 @@ impl Replica {
 
     /// A member that is restarting should not need a snapshot when it returns.
     fn pin_for_absent_members(&mut self) {
-        if self.config.limits.absent_bytes() == 0
-            || self.switched_off(RuleSwitch::KeepNothingForAbsent)
-        {
+        if self.absent_bytes_max() == 0 || self.switched_off(RuleSwitch::KeepNothingForAbsent) {
             return;
         }
 
@@ -230,6 +225,10 @@ impl Replica {
 
     /// Returns the most memory for the entries that a replica needs after its transfer.
     pub(crate) fn catch_up_bytes_max(&self) -> u64 {
+        if let Some(log_bytes) = self.config.log_memory_bytes {
+            return log_bytes.saturating_add(log_bytes / 2);
+        }
+
         let allowance = |snapshot: &Arc<Snapshot>| {
             snapshot.header().bytes().max(snapshot.whole().header().bytes() / WHOLE_SHARE)
         };
@@ -251,11 +250,8 @@ impl Replica {
             self.served.release_through(from);
 
             let bytes = self.served.bytes;
-            let bytes_max = if has_asked {
-                self.catch_up_bytes_max()
-            } else {
-                self.config.limits.absent_bytes()
-            };
+            let bytes_max =
+                if has_asked { self.catch_up_bytes_max() } else { self.absent_bytes_max() };
             if bytes <= bytes_max {
                 return;
             }

@@ -1,5 +1,6 @@
 //! The sending side of a state transfer: answers `GetState` with entries or a snapshot chunk.
 
+use super::lost_state::requested_snapshot;
 use crate::{
     event::{Event, Ignored},
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
@@ -85,6 +86,10 @@ impl Replica {
         hash: Hash,
         normal: bool,
     ) -> Result<Suffix, Ignored> {
+        if requested_snapshot((after, hash)).is_some() {
+            return Err(Ignored::NothingNew);
+        }
+
         let (log, start) = self.log_behind(after, hash).ok_or(Ignored::ChainBroken)?;
         // Outside the requested view, the uncommitted entries may differ from that view's (rule
         // D4).

@@ -100,14 +100,15 @@ impl Replica {
         })
     }
 
-    /// Handles a chunk. Its snapshot must reach beyond the entries that this replica already has.
+    /// Handles a chunk. Its snapshot must reach beyond the entries that this replica already has, or repair its state.
     pub(crate) fn on_piece(&mut self, from: ReplicaId, piece: &Piece) -> Result<(), Ignored> {
         let Some((view, reached)) = self.fetched_so_far() else { return Err(Ignored::StaleNonce) };
-        if piece.header.op <= reached {
+        let oldest = self.oldest_useful_snapshot(reached);
+        if piece.header.op < oldest {
             return Err(Ignored::NothingNew);
         }
 
-        self.forget_incoming(|incoming| incoming.header.op <= reached);
+        self.forget_incoming(|incoming| incoming.header.op < oldest);
         self.check_piece(piece)?;
         self.prefer_log_source(from)?;
         self.make_room_for(from, piece)?;
@@ -119,6 +120,12 @@ impl Replica {
             self.fetch();
         }
         Ok(())
+    }
+
+    /// Returns the op-number of the oldest snapshot that helps a replica which has the entries up to `reached`. One that
+    /// is older than a lost state would move the storage backwards.
+    pub(super) fn oldest_useful_snapshot(&self, reached: OpNumber) -> OpNumber {
+        self.lost_state.unwrap_or(reached.next())
     }
 
     /// Takes a chunk of the snapshot that is arriving, although the transfer that asked for it has ended.
@@ -323,7 +330,8 @@ impl Replica {
     /// Uses a complete snapshot instead of requesting more. Returns `false` if there is none.
     pub(crate) fn use_whole_snapshot(&mut self) -> bool {
         let Some((_, reached)) = self.fetched_so_far() else { return false };
-        self.forget_incoming(|incoming| incoming.header.op <= reached);
+        let oldest = self.oldest_useful_snapshot(reached);
+        self.forget_incoming(|incoming| incoming.header.op < oldest);
 
         let partial = self.mutated(Mutation::InstallPartialSnapshot);
         let is_whole = |incoming: &mut Incoming| match incoming.state {
@@ -334,13 +342,13 @@ impl Replica {
 
         let from = incoming.from;
         let op = incoming.header.op;
-        match self.assemble_snapshot(incoming) {
-            Ok(arrived) => {
-                self.note_log_source(from);
-                self.use_arrived(arrived);
-            }
-            // Another replica is asked at the next interval.
-            Err(reason) => self.observe(Event::PiecesDiscarded { from, op, reason }),
+        let used = self.assemble_snapshot(incoming).and_then(|arrived| {
+            self.note_log_source(from);
+            self.use_arrived(arrived)
+        });
+        // Another replica is asked at the next interval.
+        if let Err(reason) = used {
+            self.observe(Event::PiecesDiscarded { from, op, reason });
         }
         true
     }
@@ -368,15 +376,26 @@ impl Replica {
         Ok(Arrived { snapshot: Arc::new(snapshot), replicated })
     }
 
-    fn use_arrived(&mut self, arrived: Arrived) {
-        if self.purpose() == Some(Purpose::FillGap) {
-            let commit = self.transfer.as_ref().map_or(OpNumber(0), |transfer| transfer.commit);
+    fn use_arrived(&mut self, arrived: Arrived) -> Result<(), Ignored> {
+        // Above the commit-number, only a backup's log is known to be that of the view which it fetches.
+        let fills_gap = self.purpose() == Some(Purpose::FillGap);
+        let kept_through = if fills_gap { self.log.op() } else { self.commit };
+
+        if !self.has_state() && arrived.snapshot.op() <= kept_through {
+            self.adopt_state(arrived)?;
+        } else if fills_gap {
             self.replace_log(arrived);
-            self.end_transfer_or(true, commit);
         } else {
             self.stage_snapshot(arrived);
+        }
+
+        if fills_gap {
+            let commit = self.transfer.as_ref().map_or(OpNumber(0), |transfer| transfer.commit);
+            self.end_transfer_or(true, commit);
+        } else {
             self.use_what_is_staged(true);
         }
+        Ok(())
     }
 
     /// Whether the host is storing a chunk, which pauses the transfer.
@@ -392,10 +411,11 @@ impl Replica {
         self.fetched_view = ViewNumber(0);
     }
 
-    /// Discards incoming snapshots at or below the commit-number.
+    /// Discards incoming snapshots that the commit-number has made useless.
     pub(crate) fn forget_overtaken_snapshots(&mut self) {
         let commit = self.commit;
-        self.forget_incoming(|incoming| incoming.header.op <= commit);
+        let oldest = self.oldest_useful_snapshot(commit);
+        self.forget_incoming(|incoming| incoming.header.op < oldest);
         self.arrived.take_if(|arrived| arrived.snapshot.op() <= commit);
     }
 

@@ -3,8 +3,10 @@
 //! A chunk of a state on disk is only a reference, which the host reads outside the replica's task. If chunks
 //! are lost or their sender fails, any replica with the same snapshot continues at the same offset.
 
+use super::lost_state::requested_snapshot;
 use crate::{
     id::{Hash, OpNumber, ReplicaId},
+    mutation::RuleSwitch,
     replica::Replica,
     snapshot::{Held, Piece, Snapshot},
 };
@@ -40,12 +42,17 @@ impl Replica {
             (held.offset < snapshot.header().bytes()).then(|| (snapshot.clone(), held.offset))
         });
 
-        let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none()
-            || self.snapshot_replaces_requests(after);
+        let is_needed = match requested_snapshot((after, hash)) {
+            Some(op) => begun.is_some() || self.ensure_snapshot_of(op),
+            None => {
+                after < self.log.base() && self.trimmed_log(after, hash).is_none()
+                    || self.snapshot_replaces_requests(after)
+            }
+        };
         let newest = || {
             self.snapshot
                 .as_ref()
-                .filter(|_| is_trimmed)
+                .filter(|_| is_needed)
                 .map(|snapshot| (snapshot.whole().clone(), 0))
         };
         let (snapshot, offset) = begun.or_else(newest)?;
@@ -53,5 +60,17 @@ impl Replica {
         let piece = snapshot.piece(offset, self.config.limits.transfer_bytes_max);
         self.keep_for(from, snapshot.op(), Some((snapshot, offset)));
         Some(piece)
+    }
+
+    /// Returns whether the newest snapshot includes `op`. If not, takes one as soon as that would (rule F14).
+    fn ensure_snapshot_of(&mut self, op: OpNumber) -> bool {
+        let is_included = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.op() >= op);
+        if !is_included
+            && self.commits.emitted() >= op
+            && !self.switched_off(RuleSwitch::NoSnapshotOnRequest)
+        {
+            self.request_snapshot();
+        }
+        is_included
     }
 }

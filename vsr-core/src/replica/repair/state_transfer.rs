@@ -9,7 +9,10 @@
 //! the result would exceed twice the log's limits, the replica first waits for its own snapshot or fetches
 //! one.
 
-use super::transfer::{Added, Purpose, Transfer};
+use super::{
+    lost_state::snapshot_request,
+    transfer::{Added, Purpose, Transfer},
+};
 use crate::{
     event::{Event, Ignored},
     id::{Hash, OpNumber, ReplicaId, ViewNumber},
@@ -132,19 +135,25 @@ impl Replica {
         let fresh_nonce =
             self.mutated(Mutation::NonceEachRequest).then(|| self.draw_transfer_nonce());
 
+        let has_state = self.has_state();
+        let oldest_useful = self.oldest_useful_snapshot(self.commit);
+
         let Some(transfer) = &mut self.transfer else { return };
         transfer.asked_at = Some(now);
         transfer.nonce = fresh_nonce.unwrap_or(transfer.nonce);
 
         // A gap is filled at the end of the local log. Another view's log continues what is staged,
         // because the local entries above the commit-number may not belong to it.
-        let (after, hash) = if purpose == Some(Purpose::FillGap) {
+        let fills_gap = purpose == Some(Purpose::FillGap);
+        let (after, hash) = if fills_gap && has_state {
             (end.op, end.hash)
-        } else if has_room && !transfer.compares {
+        } else if !fills_gap && transfer.compares {
+            (OpNumber(0), Hash::default())
+        } else if !fills_gap && has_room {
             (transfer.staged.op(), transfer.staged.hash())
         } else {
-            // Ask as if the log were empty: without capacity for more entries, only a snapshot helps.
-            (OpNumber(0), Hash::default())
+            // Without a state, or without capacity for more entries, only a snapshot helps.
+            snapshot_request(oldest_useful)
         };
 
         let to = transfer.source;
@@ -325,6 +334,11 @@ impl Replica {
         commit: OpNumber,
         suffix: &Suffix,
     ) -> Result<(), Ignored> {
+        // A feed that waits for room would hold up the snapshot, and only that can make room.
+        if !self.has_state() {
+            return Err(Ignored::Recovering);
+        }
+
         if !self.has_no_room() {
             if !suffix.is_intact() {
                 return Err(Ignored::Malformed);
@@ -380,7 +394,8 @@ impl Replica {
     pub(crate) fn end_transfer_or(&mut self, fetch: bool, commit: OpNumber) {
         self.learn_commit(commit);
         let op = self.log.op();
-        if self.transfer.take_if(|transfer| op >= transfer.target).is_some() {
+        let has_state = self.has_state();
+        if self.transfer.take_if(|transfer| op >= transfer.target && has_state).is_some() {
             self.log_source = None;
         }
 
@@ -580,7 +595,8 @@ impl Replica {
         } else {
             (staged_ops, transfer.bytes)
         };
-        if ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max {
+        let bytes_max = limits.log_bytes_max.min(self.log_memory_max());
+        if ops / 2 <= limits.log_ops_max && bytes / 2 <= bytes_max {
             return true;
         }
 
@@ -588,12 +604,11 @@ impl Replica {
         // write one.
         let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max)
             > limits.log_ops_max
-            || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64)
-                > limits.log_bytes_max;
+            || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64) > bytes_max;
         let fetches_snapshot =
             has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);
-        let awaits_own_snapshot =
-            keeps_log && (self.snapshot_in_progress() || self.snapshot_is_owed());
+        let awaits_own_snapshot = keeps_log
+            && (self.snapshot_in_progress() || self.snapshot_is_owed() || !self.has_state());
         !(fetches_snapshot || awaits_own_snapshot) || self.mutated(Mutation::JoinWithoutRoom)
     }
 

@@ -11,6 +11,8 @@ use crate::{
     event::Event,
     heads::Origin,
     id::OpNumber,
+    kept_replies::reply_memory,
+    log::memory_of,
     mutation::{Mutation, RuleSwitch},
     replica::{Mode, Replica},
     session::{Begin, Registered},
@@ -34,6 +36,10 @@ pub(crate) struct Commits {
     bytes_since_due: u64,
     /// The size of the operations since the last snapshot that was taken.
     bytes_since_snapshot: u64,
+    /// The memory of their entries.
+    memory_since_snapshot: u64,
+    /// The memory of the replies since the session table was last measured.
+    reply_memory: u64,
     /// The snapshot that the host is writing.
     writing: Option<Writing>,
     /// Until a snapshot covers this operation, the next snapshot is taken without waiting for an
@@ -57,6 +63,8 @@ impl Commits {
             last_due: op,
             bytes_since_due: 0,
             bytes_since_snapshot: 0,
+            memory_since_snapshot: 0,
+            reply_memory: 0,
             writing: None,
             wanted: OpNumber(0),
         }
@@ -70,6 +78,19 @@ impl Commits {
         self.applied
     }
 
+    pub(crate) fn memory_since_snapshot(&self) -> u64 {
+        self.memory_since_snapshot
+    }
+
+    /// Returns whether more than `bytes` of replies have arrived since this last returned `true`.
+    pub(crate) fn take_reply_memory_above(&mut self, bytes: u64) -> bool {
+        let is_above = self.reply_memory > bytes;
+        if is_above {
+            self.reply_memory = 0;
+        }
+        is_above
+    }
+
     pub(crate) fn owes_replies(&self) -> bool {
         !self.owed.is_empty()
     }
@@ -80,8 +101,10 @@ impl Commits {
         owed.expect("replies are handed in once, in the order of the commits")
     }
 
-    /// Records that this many more replies have arrived.
-    pub(crate) fn note_replies(&mut self, replies: usize) {
+    /// Records that this many more replies have arrived, with `bytes` bytes in all.
+    pub(crate) fn note_replies(&mut self, replies: usize, bytes: usize) {
+        self.reply_memory += reply_memory(replies, bytes);
+
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
         self.applied = OpNumber(owed.next().0 - 1);
@@ -107,6 +130,7 @@ impl Replica {
     pub(crate) fn commit_operations(&mut self) {
         self.log.free_some();
         self.review_pins();
+        self.limit_replies();
 
         let mut room = self.config.limits.turn_ops_max;
         if self.mutated(Mutation::SkipUnapplied) && self.commits.emitted < self.commit {
@@ -130,7 +154,13 @@ impl Replica {
             self.commits.emitted = entry.last();
             self.commits.bytes_since_due += entry.bytes() as u64;
             self.commits.bytes_since_snapshot += entry.bytes() as u64;
+            self.commits.memory_since_snapshot +=
+                memory_of(1, entry.len() as u64, entry.bytes() as u64);
             frozen = self.take_snapshot_if_due(&entry);
+        }
+
+        if self.memory_needs_snapshot() {
+            self.request_snapshot();
         }
 
         if self.commits.owed.is_empty() {
@@ -302,5 +332,9 @@ impl Replica {
 
         self.observe(Event::SnapshotInstalled { op: snapshot.op() });
         self.out.push(Effect::InstallSnapshot(snapshot));
+
+        if self.lost_state.take().is_some() {
+            self.announce_willingness();
+        }
     }
 }

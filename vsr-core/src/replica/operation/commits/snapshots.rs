@@ -150,6 +150,7 @@ impl Replica {
     fn take_snapshot(&mut self, at: Point) {
         self.timers.snapshot_at = None;
         self.commits.bytes_since_snapshot = 0;
+        self.commits.memory_since_snapshot = 0;
         self.commits.writing = Some(Writing { at, protocol: Protocol::Awaited });
         self.pause.is_active = self.pause.at_snapshots;
         self.out.push(Effect::TakeSnapshot { op: at.op });
@@ -221,6 +222,7 @@ impl Replica {
         self.commits.writing.as_ref().is_some_and(|writing| {
             self.commits.emitted.0.saturating_sub(writing.at.op.0) >= limits.snapshot_interval_ops
                 || self.commits.bytes_since_snapshot >= limits.snapshot_interval_bytes / 2
+                || self.commits.memory_since_snapshot >= self.log_memory_max() / 8
         })
     }
 
@@ -315,7 +317,7 @@ impl Replica {
     #[must_use]
     pub fn part_of_copy(&self) -> Option<ProtocolPart> {
         let op = self.commits.emitted;
-        if self.commits.owes_replies() || !self.may_name_members(op) {
+        if self.commits.owes_replies() || !self.may_name_members(op) || !self.has_state() {
             return None;
         }
 
