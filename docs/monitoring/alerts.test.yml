@@ -790,3 +790,21 @@ tests:
         eval_time: 27h
         exp_samples:
           - { labels: '{alertname="VsrBackupOld", job="shop", cluster="1"}', value: 1 }
+
+  - name: a time that has jumped ahead is reported, and that of an idle group is not
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x30 }
+      - { series: 'vsr_up{job="shop", instance="b", replica="0", group="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", replica="0", cluster="2"}', values: 1x30 }
+      - { series: 'vsr_replicated_time_seconds{job="shop", instance="a", replica="0", group="0"}', values: 0+60x9 86400+60x20 }
+      - { series: 'vsr_replicated_time_seconds{job="shop", instance="b", replica="0", group="0"}', values: 0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="VsrTimeAhead", job="shop", cluster="1"}', value: 1 }

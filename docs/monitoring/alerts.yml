@@ -200,6 +200,15 @@ groups:
           summary: Group {{ $labels.group }} has frequent view changes
           description: Heartbeats arrive too late. Check for CPU saturation, slow disks and packet loss, or raise --heartbeat-timeout.
 
+      # The gauge has the time of the last operation, which is never ahead of the group's time.
+      - alert: VsrTimeAhead
+        expr: max by (job, namespace, cluster, group) (vsr_replicated_time_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) - time() > 300
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The time of group {{ $labels.group }} is {{ $value | humanizeDuration }} ahead
+          description: Timers for a date fire early. Correct the clocks of the replicas, or that of Prometheus.
+
       # The operations in flight, divided by the rate of commits, are the time that one takes to commit, even if none
       # does. The histogram covers forwarded requests, which wait before they reach the primary's log.
       - alert: VsrCommitsSlow

@@ -1,6 +1,7 @@
 """Receives OTLP over HTTP on loopback, and prints each span as a line of JSON.
 
 The arguments are the port and, for mutual TLS, a file with the CA and one with the certificate and its key.
+With the header `x-reject`, the answer says that a span was rejected for that reason.
 """
 
 import gzip
@@ -10,7 +11,11 @@ import sys
 from collections.abc import Iterable, Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
+    ExportTracePartialSuccess,
+    ExportTraceServiceRequest,
+    ExportTraceServiceResponse,
+)
 from opentelemetry.proto.common.v1.common_pb2 import KeyValue
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
@@ -48,9 +53,14 @@ class Receiver(BaseHTTPRequestHandler):
         for span in spans_in(body):
             print(json.dumps(span | {"headers": str(self.headers)}), flush=True)
 
+        reason = self.headers["x-reject"]
+        rejection = ExportTracePartialSuccess(rejected_spans=1, error_message=reason) if reason else None
+        answer = ExportTraceServiceResponse(partial_success=rejection).SerializeToString()
+
         self.send_response(200)
-        self.send_header("Content-Length", "0")
+        self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
+        self.wfile.write(answer)
 
 
 def main(port: str, authority: str = "", identity: str = "") -> None:

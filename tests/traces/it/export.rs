@@ -110,9 +110,16 @@ async fn an_order_is_one_trace_from_its_request_to_its_refund_across_a_kill() {
         assert!(tree.iter().any(|drawn| drawn == line), "{line} is missing from {tree:#?}");
     }
 
-    let process_of = |name| &spans.named(name)[0].attributes["process.pid"];
-    assert_eq!(*process_of("step charge"), servers[first].child.id().to_string());
-    assert_ne!(process_of("undo refund"), process_of("step charge"));
+    let before = &spans.named("step charge")[0].attributes;
+    let after = &spans.named("undo refund")[0].attributes;
+    assert_eq!(before["process.pid"], servers[first].child.id().to_string());
+    assert_eq!(before["vsr.replica.id"], first.to_string());
+    for name in ["process.pid", "service.instance.id", "vsr.replica.id"] {
+        assert_ne!(before[name], after[name], "{name}");
+    }
+    for name in ["host.name", "vsr.cluster.id"] {
+        assert_eq!(before[name], after[name], "{name}");
+    }
 
     for (name, value) in [
         ("service.name", "orders"),
@@ -173,6 +180,51 @@ async fn an_outage_of_the_collector_is_logged_with_its_cause() {
     line_with(&server, "takes spans again");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the Python package opentelemetry-proto: run .ci/traces"]
+async fn spans_that_the_collector_rejects_are_logged() {
+    let group = ProcessGroup::new(1);
+    let port = free_ports(1);
+    let _collector = Collector::start(&group, port, &[]);
+    let variables = format!("{} OTEL_EXPORTER_OTLP_HEADERS=x-reject=over-quota", endpoint(port));
+    let (server, system) = serve(&group, &variables).await;
+
+    system.actor("ada").invoke(Add { cents: 1 }).await.unwrap();
+    assert_contains(&line_with(&server, "rejected_spans"), "over-quota");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the Python package opentelemetry-proto: run .ci/traces"]
+async fn renewed_certificates_are_used_without_a_restart() {
+    let group = ProcessGroup::new(1);
+    let issue = || {
+        let (certificate, key) = certificates::self_signed();
+        group.directory.write("ca.pem", &certificate);
+        group.directory.write("identity.pem", certificate + &key);
+    };
+    issue();
+
+    let port = free_ports(1);
+    let variables = format!(
+        "RUST_LOG= OTEL_EXPORTER_OTLP_ENDPOINT=https://127.0.0.1:{port} OTEL_EXPORTER_OTLP_CERTIFICATE=ca.pem
+         OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=identity.pem OTEL_EXPORTER_OTLP_CLIENT_KEY=identity.pem"
+    );
+    let (server, system) = serve(&group, &variables).await;
+
+    issue();
+    let collector = Collector::start(&group, port, &["ca.pem", "identity.pem"]);
+    system.actor("ada").invoke(Add { cents: 1 }).await.unwrap();
+    until(|| {
+        match collector.spans().0.len() + server.output().matches("spans are dropped").count() {
+            0 => Err("nothing was exported".to_owned()),
+            _ => Ok(()),
+        }
+    });
+
+    system.actor("ada").invoke(Notify).await.unwrap();
+    collector.await_span("effect mail");
+}
+
 async fn call_often(system: &ActorSystem, calls: usize) {
     let mut callers = JoinSet::new();
     for key in 0..100 {
@@ -212,6 +264,7 @@ async fn a_mistake_in_the_setup_is_named_and_the_server_still_serves() {
         ("OTEL_TRACES_EXPORTER=jaeger", "set it to otlp or none"),
         ("OWN_SUBSCRIBER=1", "has installed its own subscriber"),
         ("OTEL_TRACES_SAMPLER=sometimes", "OTEL_TRACES_SAMPLER"),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION=gzpi", "gzpi"),
     ] {
         let group = ProcessGroup::new(1);
         let (server, system) =

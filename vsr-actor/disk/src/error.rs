@@ -1,6 +1,9 @@
 //! The errors of engines, checkpoints and streams.
 
-use std::{io, path::PathBuf};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 /// Why an [`Engine`](crate::Engine) has failed.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +49,18 @@ impl EngineError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         !matches!(self, Self::Damaged { .. } | Self::Unreadable(_))
+    }
+
+    /// Makes damage that was found through links in `from` name the files in `to`.
+    #[must_use]
+    pub fn moved(self, from: &Path, to: &Path) -> Self {
+        let Self::Damaged { directory, reason } = self else { return self };
+        let directory = match directory.strip_prefix(from) {
+            Ok(rest) => to.iter().chain(rest).collect(),
+            Err(_) => directory,
+        };
+        let reason = reason.replace(&*from.to_string_lossy(), &to.to_string_lossy());
+        Self::Damaged { directory, reason }
     }
 
     /// Tells wrong bytes in a checkpoint or a stream from a failed read.

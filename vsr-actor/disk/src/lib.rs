@@ -11,6 +11,8 @@ mod lsm;
 mod memory;
 mod pace;
 mod records;
+#[cfg(feature = "lsm")]
+mod verify;
 
 pub use error::EngineError;
 #[cfg(feature = "lsm")]
@@ -21,6 +23,8 @@ pub use records::{
     CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals,
     Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,
 };
+#[cfg(feature = "lsm")]
+pub use verify::verify_records;
 
 use std::{fmt, io, ops::Range, panic::RefUnwindSafe, path::Path, sync::Arc};
 

@@ -75,8 +75,9 @@ pub struct Config {
     /// wait meanwhile. It also limits a query, `upgrade`, `Index::keys` and one poll of a workflow. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub handler_timeout: Duration,
-    /// The memory for the caches and the latest changes of actors on disk, in bytes. The log and the
-    /// pending messages and effects have limits of their own. Default: 512 MiB.
+    /// The memory budget of actors on disk, in bytes. The caches, the latest changes, the log, the sessions' replies
+    /// and the archive's tail follow it, and the replica needs up to three times as much. Pending messages and
+    /// effects have limits of their own. Default: 512 MiB.
     pub actor_memory_bytes: u64,
     /// The free space of the data directory's volume, in bytes, that a majority needs for actors to take new work.
     /// With `None`, it grows with their files from 256 MiB to 1.5 GiB, and is at most half of the volume. Default: `None`.

@@ -8,9 +8,13 @@ mod deploys;
 #[cfg(feature = "disk")]
 mod disk;
 #[cfg(feature = "disk")]
+mod disk_damage;
+#[cfg(feature = "disk")]
 mod disk_faults;
 #[cfg(feature = "disk")]
 mod disk_group;
+#[cfg(feature = "disk")]
+mod disk_memory;
 #[cfg(feature = "disk")]
 mod disk_recovery;
 #[cfg(feature = "disk")]

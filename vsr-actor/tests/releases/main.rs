@@ -11,6 +11,7 @@ mod format_switch;
 mod group;
 mod lazy_client;
 mod migrations;
+mod planned_stops;
 mod profiles;
 mod retired_workflows;
 mod rollbacks;

@@ -102,6 +102,15 @@ fn the_first_screen_names_a_stuck_order_and_one_click_shows_its_failing_step() {
     );
     page.picture("attention.png", "true");
 
+    // On a phone, no reason is cut off, and no row needs scrolling within the list.
+    page.set_viewport(390, 800, true);
+    let overflowing = "[...document.querySelectorAll('#failing :is(.rows, td)')].filter(part => \
+         part.scrollWidth > part.clientWidth + 1 || part.scrollHeight > part.clientHeight + 1).length";
+    assert_eq!(page.value(overflowing), 0);
+    page.picture("attention-phone.png", "true");
+    let mut page = open(&mut browser, &outage, "");
+    await_on_screen(&mut page, link, &format!("order {STUCK}"));
+
     page.click(link);
     for text in ["step ship", ERROR, &outage.field(STUCK, "/waits_for/key")] {
         await_on_screen(&mut page, ".obstacle", text);

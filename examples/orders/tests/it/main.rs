@@ -20,6 +20,8 @@ mod feed;
 mod gateway;
 #[cfg(unix)]
 mod load;
+#[cfg(target_os = "linux")]
+mod memory;
 #[cfg(unix)]
 mod openapi;
 #[cfg(unix)]

@@ -1,6 +1,7 @@
 //! The engines in a directory. Each has a subdirectory with its lock, its trees, and a note if it is damaged.
 
 use super::{
+    LsmEngine,
     engine_lock::EngineLock,
     files::{failed, sync_directory, unless},
     generations::{Generations, tree_in, tree_numbers},
@@ -45,6 +46,19 @@ impl DirectoryEngineSet {
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
         Self { directory, creating: Mutex::default(), is_closed: Mutex::default() }
+    }
+
+    /// Reads every byte of a closed engine's tables, if it exists.
+    pub(crate) fn verify_files(&self, name: u64) -> Result<(), EngineError> {
+        let place = self.place(name);
+        if !place.exists() {
+            return Ok(());
+        }
+
+        for number in tree_numbers(&place).map_err(|error| failed(place.clone(), error))? {
+            LsmEngine::open(tree_in(&place, number), 0)?.verify_files()?;
+        }
+        Ok(())
     }
 
     fn place(&self, name: u64) -> PathBuf {

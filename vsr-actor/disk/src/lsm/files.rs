@@ -136,6 +136,18 @@ impl Files {
         Ok(tree)
     }
 
+    /// Compares each table with the checksum that the manifest has of the whole file, which `lsm-tree` never does.
+    pub(super) fn verify_tables(&self, tree: &AnyTree) -> Result<(), EngineError> {
+        for table in tree.current_version().iter_tables() {
+            let actual = checksum_of(&table.path).map_err(|error| self.error(error))?;
+            if actual != table.checksum().into_u128() {
+                let name = format!("tables/{}", table.id());
+                return Err(self.damaged(format!("the file {name:?} has a wrong checksum")));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn error(&self, error: impl Into<lsm_tree::Error>) -> EngineError {
         let directory = self.directory.clone();
         match error.into() {
@@ -163,6 +175,17 @@ impl Files {
     fn damaged(&self, reason: String) -> EngineError {
         EngineError::Damaged { directory: self.directory.clone(), reason }
     }
+}
+
+fn checksum_of(path: &Path) -> io::Result<u128> {
+    let file = File::open(path)?;
+    let mut hasher = xxhash_rust::xxh3::Xxh3::new();
+    let mut chunk = Vec::new();
+    while (&file).take(1 << 20).read_to_end(&mut chunk)? > 0 {
+        hasher.update(&chunk);
+        chunk.clear();
+    }
+    Ok(hasher.digest128())
 }
 
 /// Whether a read has returned fewer bytes than the file has there. `lsm-tree` does not continue it, and only its text

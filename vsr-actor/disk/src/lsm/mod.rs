@@ -96,6 +96,10 @@ impl LsmEngine {
         Ok(Self { files, expiry, tree, scans: Mutex::default(), writer: Mutex::default() })
     }
 
+    fn verify_files(&self) -> Result<(), EngineError> {
+        self.read(|tree| Ok(self.files.verify_tables(tree)))?
+    }
+
     fn read<T>(
         &self,
         read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>,

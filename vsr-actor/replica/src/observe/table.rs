@@ -206,8 +206,8 @@ table! {
         /// Installed a snapshot from another replica.
         SnapshotInstalled INFO "vsr.state_transfer.snapshot_installed"
             { op: OpNumber } [snapshots_installed_total(1)];
-        /// Released the entries that a replica needs to catch up, because they outgrew both the snapshot and
-        /// `log_bytes_max`. That replica starts again with a newer snapshot. Clients write faster than it
+        /// Released the entries that a replica needs to catch up, because they outgrew
+        /// `vsr_catch_up_limit_bytes`. That replica starts again with a newer snapshot. Clients write faster than it
         /// receives data.
         CatchUpAbandoned WARN "vsr.state_transfer.abandoned"
             { to: ReplicaId, bytes: u64 } [catch_ups_abandoned_total(1)];
@@ -234,14 +234,14 @@ table! {
         /// Primary timed out. No message arrived from it for `timeout_ms` milliseconds.
         PrimaryTimedOut WARN "vsr.timer.primary_timeout" for "timer primary_timeout"
             { view: ViewNumber, timeout_ms: u64 } [primary_timeouts_total(1)];
-        /// The primary's clock is far ahead of replicated time. Replicated time does not jump, so it runs 1%
-        /// faster until it catches up. If the clock is wrong, correct it. If it is right, stopping and
-        /// restarting all replicas corrects replicated time at once, if it is at most five years behind.
+        /// The primary's clock is far ahead of replicated time. If the clock is wrong, correct it. If most
+        /// clocks agree with it, replicated time runs 1% faster until it catches up. Stopping and
+        /// restarting all replicas then corrects it at once, if it is at most five years behind.
         ClockAhead WARN "vsr.timer.clock_ahead"
             { by: Duration } [clocks_ahead_total(1)];
-        /// The primary's clock is far behind replicated time. Replicated time never goes back, so it runs 1%
-        /// slower until the clock catches up. If the clock is wrong, correct it. If it is right, the clock of
-        /// an earlier primary was ahead.
+        /// The primary's clock is far behind replicated time. If the clock is wrong, correct it. If most
+        /// clocks agree with it, the group's time is ahead, and runs 1% slower until they catch up. See the
+        /// runbook of `VsrTimeAhead`.
         ClockBehind WARN "vsr.timer.clock_behind"
             { by: Duration } [clocks_behind_total(1)];
         /// Replicated time jumped ahead after a pause. This happens with the first operation after the

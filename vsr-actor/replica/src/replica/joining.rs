@@ -3,7 +3,7 @@
 
 use super::{
     background::Job,
-    checkpoints::{self, Checkpoints},
+    checkpoints::{self, Checkpoints, Found},
     crash_reports::CrashReports,
     outbox::Outbox,
     replay::{
@@ -170,7 +170,7 @@ impl JoiningReplica {
             self.config.replicated.lease_ms > 0 || (self.joins && self.formed_with.get().is_none());
         self.clock = self.clock.suited_to(may_have_leases);
 
-        let checkpoints = self.open_records(&mut restored, &persisted).await?;
+        let (checkpoints, is_damaged) = self.open_records(&mut restored, &persisted).await?;
         self.check_types(&restored, &persisted).await?;
 
         let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
@@ -197,7 +197,8 @@ impl JoiningReplica {
         self.warn_of_actor_risks(checkpoints.is_some(), &persisted);
 
         let mut effects = Vec::new();
-        let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
+        let start = if is_damaged { Replica::start_without_state } else { Replica::start };
+        let mut core = start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
         if let Some(small_frames) = &self.user.small_frames {
             small_frames.check_description(&self.user.machine.types().description(), &core)?;
@@ -240,12 +241,14 @@ impl JoiningReplica {
         config.holds_version |=
             machine_type.version > active_version && self.user.machine.guarded().is_some();
 
-        // The default limit protects memory. These snapshots go to the disk instead, which stalls
-        // when it is full.
-        if checkpoints.is_some_and(Checkpoints::is_on_disk)
-            && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
-        {
-            config.limits.snapshot_bytes_max = u64::MAX;
+        if checkpoints.is_some_and(Checkpoints::is_on_disk) {
+            checkpoints::bound_memory(&mut config, self.config.actor_memory_bytes);
+
+            // The default limit protects memory. These snapshots go to the disk instead, which stalls
+            // when it is full.
+            if config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max {
+                config.limits.snapshot_bytes_max = u64::MAX;
+            }
         }
 
         // Without names, replicas of earlier releases compare the digest of whole replies.
@@ -291,22 +294,25 @@ impl JoiningReplica {
     }
 
     /// Opens the records of a state machine that keeps its state on disk, if the storage supports
-    /// that.
+    /// that. Also returns whether they are damaged.
     async fn open_records(
         &mut self,
         restored: &mut Restored,
         persisted: &Persisted,
-    ) -> Result<Option<Box<Checkpoints>>, StorageError> {
+    ) -> Result<(Option<Box<Checkpoints>>, bool), StorageError> {
         let Some(engine_set) = self.user.machine.on_disk().and_then(|_| self.storage.engine_set())
         else {
-            return Ok(None);
+            return Ok((None, false));
         };
 
         let records_config = checkpoints::records_config(engine_set.clone(), &self.config);
-        let opened = checkpoints::open(&records_config, restored, persisted).await?;
+        let found = checkpoints::open(&records_config, restored, persisted).await?;
+        let is_damaged = matches!(found, Found::Damaged);
+        let opened = if let Found::Intact(checkpoint) = found { Some(checkpoint) } else { None };
 
-        let has_log = restored.snapshot.is_some() && restored.log != vsr_core::LogState::Lost;
-        let erased_through = checkpoints::last_erasure(engine_set.clone(), has_log).await;
+        let has_state =
+            restored.snapshot.is_some() && restored.log != LogState::Lost && !is_damaged;
+        let erased_through = checkpoints::last_erasure(engine_set.clone(), has_state).await;
         if let Some(machine) = self.user.machine.on_disk() {
             machine.disk_status().erased_through = erased_through;
         }
@@ -315,7 +321,7 @@ impl JoiningReplica {
         if let Some(machine) = self.user.machine.on_disk() {
             machine.attach(records_config.clone(), opened.clone());
         }
-        Ok(Some(Box::new(checkpoints)))
+        Ok((Some(Box::new(checkpoints)), is_damaged))
     }
 
     /// Reads the note of the previous run, which the replay of the log is compared with.

@@ -102,7 +102,7 @@ impl Reads {
     pub(super) fn end_turn(&mut self, core: &Replica, machine: &dyn AnyMachine) {
         if !self.stale.is_empty() || !self.postponed.is_empty() {
             let status = core.status();
-            let is_recovering = status.status == StatusName::Recovering;
+            let is_recovering = status.status == StatusName::Recovering || !core.has_state();
             let is_due = |job: &mut ReadJob| {
                 is_recovering || job.waits_for <= status.applied || !job.work.is_wanted()
             };

@@ -75,17 +75,17 @@ impl Shutdown {
         }
     }
 
-    /// Ends the first phase once the replica is idle. Returns whether it must now hand its role over.
+    /// Ends the first phase once the replica is idle. Returns whether it must now tell the others that it leaves.
     pub(crate) fn begin_leaving(&mut self, status: &Status, now: Time, is_idle: bool) -> bool {
         if self.phase != Phase::Answering || (!is_idle && now < self.until) {
             return false;
         }
 
         let is_primary = status.is_primary && status.status == StatusName::Normal;
-        let hands_over = is_primary && status.replicas > 1 && !self.patience.is_zero();
-        self.phase = Phase::Leaving(hands_over.then_some(status.view));
+        let takes_leave = status.replicas > 1 && !self.patience.is_zero();
+        self.phase = Phase::Leaving((takes_leave && is_primary).then_some(status.view));
         self.until = now.after(self.patience);
-        hands_over
+        takes_leave
     }
 
     /// Advances the last two phases, and returns whether the replica may stop. The final snapshot
@@ -95,7 +95,9 @@ impl Shutdown {
         let is_backup = status.status == StatusName::Normal && !status.is_primary;
         let has_left = match self.phase {
             Phase::Answering => return false,
-            Phase::Leaving(view) => view.is_none_or(|view| is_backup && status.view > view),
+            Phase::Leaving(Some(view)) => is_backup && status.view > view,
+            // A view of its own may have started just now.
+            Phase::Leaving(None) => !core.is_leading() || status.replicas == 1,
             Phase::Snapshot(op) => {
                 return status.snapshot >= op || self.until <= now || !wants_snapshot;
             }

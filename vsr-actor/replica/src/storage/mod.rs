@@ -8,7 +8,7 @@ pub(crate) mod types_file;
 #[cfg(feature = "archive")]
 pub(crate) use file_log::{BackupCheck, Directory, Files, owner_only};
 pub use file_log::{BackupReader, Durability, FileLog, Inspection, remove_large_file};
-pub(crate) use file_log::{Pinned, failed_at, read_whole, write_alone};
+pub(crate) use file_log::{Pinned, failed_at, read_whole, records_damage, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 

@@ -26,9 +26,9 @@ use tokio_io_timeout::TimeoutWriter;
 use tracing::debug;
 use vsr_gateway::{Brief, Problem, Shutdown};
 
-/// How long a connection may be idle, or take for its headers. nginx reuses one for 60 seconds, and a request must not
-/// meet its close.
-const TIMEOUT: Duration = Duration::from_secs(75);
+/// How long a connection may be idle, or take for its headers. A request must not meet its close, and Google
+/// Cloud's load balancer reuses one for 600 seconds.
+const TIMEOUT: Duration = Duration::from_secs(620);
 /// How long it may leave an answer unread.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const HEADER_BYTES_MAX: usize = 32 << 10;

@@ -1,7 +1,7 @@
 //! Describes the members of a group.
 
 use crate::{Program, versions::Versions};
-use vsr_actor::{Health, ReplicaError, Status, StatusName};
+use vsr_actor::{Health, ReplicaError, Status, StatusName, vsr_core::Unready};
 
 /// The members of a group, as one replica knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +62,9 @@ impl MembersReport {
 pub fn state(status: &Status) -> String {
     match (&status.health, status.protocol.status) {
         (Health::Failed(ReplicaError::Aborted), _) => "crashed".to_owned(),
+        (Health::Running, _) if status.protocol.unready == Some(Unready::Damaged) => {
+            "damaged".to_owned()
+        }
         (Health::Running, StatusName::Bootstrapping) => "forming".to_owned(),
         (Health::Running, StatusName::Normal) => "normal".to_owned(),
         (Health::Running, StatusName::ViewChange) => "view-change".to_owned(),

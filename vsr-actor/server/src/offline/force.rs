@@ -100,6 +100,11 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
     if let Some(what) = &found.damage {
         text += &format!("Its log is damaged: {what}.\n");
     }
+    if let Some(what) = &found.records_damage {
+        text += &format!(
+            "Its actors are damaged, so this fails unless it can do without that part: {what}.\n"
+        );
+    }
     text += "It will become a group of one:\n";
     if !others.is_empty() {
         text += &format!(

@@ -15,7 +15,7 @@ use vsr_actor::{
 pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     let log = FileLog::new(directory);
     let found = read(&log)?;
-    let Inspection { record, op, commit, snapshot, damage, .. } = &found;
+    let Inspection { record, op, commit, snapshot, damage, records_damage, .. } = &found;
     let mut text = format!("{} of {}\n", record.replica, record.cluster);
     let mut line = |name: &str, value: String| {
         // Writing to a String cannot fail.
@@ -51,6 +51,14 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     }
     if let Some(what) = damage {
         line("damaged", format!("{what}: the figures above cover what is still readable"));
+    }
+    if let Some(what) = records_damage {
+        line(
+            "damaged actors",
+            format!(
+                "{what}. Prefer another survivor for `force`, or start this replica beside the others"
+            ),
+        );
     }
     Ok(text)
 }

@@ -93,6 +93,8 @@ fn with_context(events: Targets) -> impl Filter<Registry> {
     let is_logged = move |metadata: &Metadata<'_>| match metadata.target() {
         spans::WORK => true,
         spans::CALLS | spans::HANDLERS => false,
+        // It warns of every batch that fails. The exporter reports an outage once.
+        "opentelemetry-otlp" if metadata.name().starts_with("Export.") => false,
         target => events.would_enable(target, metadata.level()),
     };
     filter_fn(is_logged).with_max_level_hint(level_max.max(LevelFilter::INFO))

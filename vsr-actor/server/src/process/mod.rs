@@ -155,7 +155,11 @@ async fn serve_until_signal(
 
     let mut replica = start()?;
     let failed = async {
-        print(&format!("{}\n", replica.started().await?.banner));
+        let started = replica.started().await?;
+        traces::name_replica(started.cluster, started.replica.id());
+        print(&format!("{}\n", started.banner));
+        drop(started);
+
         Err(replica.failed().await)
     };
     tokio::select! {

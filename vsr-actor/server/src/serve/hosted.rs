@@ -18,6 +18,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A replica whose ports are open.
 pub(crate) struct Started {
     pub(crate) replica: AnyReplica,
+    pub(crate) cluster: vsr_actor::vsr_core::ClusterId,
     pub(crate) admin: SocketAddr,
     pub(crate) banner: String,
 }
@@ -47,7 +48,12 @@ impl Host {
                 _ = &mut stop => return Ok(()),
             };
             let replica = process.roster.replica.clone();
-            _ = started.send(Started { replica, admin: process.admin, banner: process.banner() });
+            _ = started.send(Started {
+                replica,
+                cluster: process.cluster,
+                admin: process.admin,
+                banner: process.banner(),
+            });
 
             tokio::select! {
                 error = process.failed() => Err(error),

@@ -136,6 +136,7 @@ async fn start_process(
     });
     Ok(Process {
         roster,
+        cluster: options.config.cluster,
         state,
         tcp,
         addresses: clients_at

@@ -94,6 +94,7 @@ impl<M> fmt::Debug for Running<M> {
 /// A [`Running`] without the type of its state machine.
 pub(crate) struct Process {
     pub(super) roster: Roster,
+    pub(super) cluster: vsr_actor::vsr_core::ClusterId,
     pub(super) state: Arc<ProcessState>,
     pub(super) tcp: Arc<Tcp>,
     pub(super) clients: Option<ClientListener>,

@@ -3,8 +3,12 @@
 use super::OptionsError;
 use std::env;
 
+pub(crate) fn name() -> Option<String> {
+    env::var("HOSTNAME").ok().or_else(of_system)
+}
+
 pub(super) fn id() -> Result<u32, OptionsError> {
-    let name = env::var("HOSTNAME").ok().or_else(of_system).unwrap_or_default();
+    let name = name().unwrap_or_default();
     ordinal(&name).ok_or(OptionsError::HostName { name })
 }
 

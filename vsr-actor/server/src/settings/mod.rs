@@ -6,7 +6,7 @@ mod durability;
 mod error;
 mod flags;
 mod gateway;
-mod host_name;
+pub(crate) mod host_name;
 mod layer;
 mod loading;
 mod options;

@@ -12,7 +12,7 @@ mod shortages;
 mod space;
 mod stall;
 
-pub(super) use opening::{is_checkpoint, last_erasure, open};
+pub(super) use opening::{Found, is_checkpoint, last_erasure, open};
 
 use super::background::Job;
 use crate::{Config, ErrorChain, LogStorage, encoding::on_disk::OnDisk};
@@ -36,6 +36,14 @@ const CACHE_SHARE: u64 = 8;
 
 /// Changes that take this share of the memory start a checkpoint. At twice as much, applying waits for that.
 const CHANGES_SHARE: u64 = 8;
+
+/// The log takes the budget divided by this, or the minimum, which holds the largest pipeline.
+const LOG_SHARE: u64 = 2;
+const LOG_BYTES_MIN: u64 = 16 << 20;
+
+/// The same for the replies that the sessions keep. A checkpoint copies them twice.
+const REPLY_SHARE: u64 = 16;
+const REPLY_BYTES_MIN: u64 = 4 << 20;
 
 /// Applying also waits while this many checkpoints in a row have failed, because each slows down reads.
 const LAYERS_MAX: usize = 4;
@@ -70,6 +78,15 @@ fn retry_pause(error: &EngineError) -> Duration {
 
 pub(super) fn records_config(engine_set: Arc<dyn EngineSet>, config: &Config) -> RecordsConfig {
     RecordsConfig { engine_set, cache_bytes: config.actor_memory_bytes / CACHE_SHARE }
+}
+
+/// Makes the protocol's memory follow the budget. Limits of the log that are configured explicitly apply instead.
+pub(super) fn bound_memory(core: &mut vsr_core::Config, budget: u64) {
+    let usual = vsr_core::Limits::default();
+    let is_usual = core.limits.log_ops_max == usual.log_ops_max
+        && core.limits.log_bytes_max == usual.log_bytes_max;
+    core.log_memory_bytes = is_usual.then_some((budget / LOG_SHARE).max(LOG_BYTES_MIN));
+    core.reply_memory_bytes = Some((budget / REPLY_SHARE).max(REPLY_BYTES_MIN));
 }
 
 pub(super) fn checkpoint_of(snapshot: &Arc<Snapshot>) -> Option<&Arc<Checkpoint>> {

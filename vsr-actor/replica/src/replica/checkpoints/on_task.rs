@@ -172,7 +172,7 @@ impl ReplicaTask {
         {
             checkpoints.next_hand_over = time.after(HAND_OVER_INTERVAL);
             tracing::warn!(target: "vsr::actors", "calls wait for this primary's disk, so it hands over if it can");
-            drop(core.hand_over(now, successor, &mut self.effects));
+            drop(core.hand_over_at_any_rate(now, successor, &mut self.effects));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::{
     replica::{background::Job, machine::StateReader},
 };
 use std::{io, sync::Arc};
-use vsr_core::{LogState, Restored, Snapshot, State};
+use vsr_core::{Restored, Snapshot, State};
 use vsr_disk::{Checkpoint, EngineError, EngineSet, RecordsConfig};
 
 /// Returns whether a state is a checkpoint, which holds only changes. May block.
@@ -15,14 +15,22 @@ pub(in crate::replica) fn is_checkpoint(state: &State) -> Result<bool, EngineErr
     Ok(*start == Checkpoint::MAGIC)
 }
 
-/// Returns the checkpoint, if the snapshot is one. A replica whose records are damaged gives up its log, so that it
-/// fetches the state from the others.
+/// What a start has found of the records.
+pub(in crate::replica) enum Found {
+    /// The snapshot needs none, or there is no snapshot.
+    Nothing,
+    Intact(Arc<Checkpoint>),
+    /// The replica keeps its log, and fetches the state from the others (rule F14).
+    Damaged,
+}
+
+/// Opens the records, if the snapshot is a checkpoint.
 pub(in crate::replica) async fn open(
     records_config: &RecordsConfig,
     restored: &mut Restored,
     persisted: &Persisted,
-) -> Result<Option<Arc<Checkpoint>>, StorageError> {
-    let Some(snapshot) = restored.snapshot.clone() else { return Ok(None) };
+) -> Result<Found, StorageError> {
+    let Some(snapshot) = restored.snapshot.clone() else { return Ok(Found::Nothing) };
     let records_config = records_config.clone();
     let has_peers = restored.record.as_ref().is_some_and(|record| {
         record
@@ -54,21 +62,16 @@ pub(in crate::replica) async fn open(
     job.done().await;
 
     match job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))? {
-        Ok(None) => Ok(None),
+        Ok(None) => Ok(Found::Nothing),
         Ok(Some((snapshot, checkpoint))) => {
             restored.snapshot = Some(Arc::new(snapshot));
-            Ok(Some(checkpoint))
+            Ok(Found::Intact(checkpoint))
         }
         Err(error @ EngineError::Damaged { .. }) if has_peers => {
             persisted.note(format!(
-                "{error}. The replica will fetch the actors from the other replicas"
+                "{error}. The replica keeps its log and its vote, and will fetch the actors from the other replicas"
             ));
-            *restored = Restored {
-                record: restored.record.take(),
-                log: LogState::Lost,
-                ..Restored::default()
-            };
-            Ok(None)
+            Ok(Found::Damaged)
         }
         Err(error @ EngineError::Damaged { .. }) => Err(StorageError::new(format!(
             "{error}. This group has no other voter: restore it from a backup"
@@ -81,18 +84,18 @@ pub(in crate::replica) async fn open(
     }
 }
 
-/// Returns the last erasure that this replica has finished. A replica that has lost its log forgets
-/// it, because it may fetch entries from before that erasure, and must then repeat it.
+/// Returns the last erasure that this replica has finished. A replica that has lost its log or its records
+/// forgets it, because it may fetch data from before that erasure, and must then repeat it.
 pub(in crate::replica) async fn last_erasure(
     engine_set: Arc<dyn EngineSet>,
-    has_log: bool,
+    has_state: bool,
 ) -> Option<u64> {
     engine_set.directory()?;
     let mut job = Job::start(move || {
-        if !has_log {
+        if !has_state {
             engine_set.forget_erased();
         }
-        engine_set.erased().filter(|_| has_log)
+        engine_set.erased().filter(|_| has_state)
     });
     job.done().await;
     job.take().flatten().flatten()

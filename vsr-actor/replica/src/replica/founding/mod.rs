@@ -13,14 +13,14 @@ use super::{
 };
 use crate::{
     Appended, FileLog, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
-    codec::Description, util::random::entropy,
+    codec::Description, storage::records_damage, util::random::entropy,
 };
 use replaying::Replay;
 use std::{future::pending, path::Path, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use vsr_core::{
     ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored,
-    StartError,
+    StartError, State,
 };
 use vsr_disk::EngineSet;
 
@@ -146,6 +146,17 @@ async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     }
 }
 
+/// Returns an error that names the damage of the records in `directory`, if they have any. The step that has met it
+/// knows only that a read has failed.
+fn damaged_records(directory: &Path, state: &State) -> Option<ReplicaError> {
+    let damage = records_damage(directory, state)?;
+    let what = format!(
+        "{damage}. Nothing was changed. If this replica and the other survivors are a majority, start them: it then \
+         fetches the actors from them. Otherwise force another survivor, or restore the archive or a backup"
+    );
+    Some(StorageError::new(what).for_a_person().into())
+}
+
 async fn found(
     Source { mut remains, entries, description, engine_set, continuation, is_copy }: Source,
     Founder { mut machine, replica, memory_bytes }: Founder,
@@ -169,6 +180,9 @@ async fn found(
 
     let replay = Replay::new(continuation, memory_bytes);
     let budget = crate::Config { actor_memory_bytes: memory_bytes, ..crate::Config::default() };
+
+    let state = remains.snapshot().map(|snapshot| snapshot.state().clone());
+    let records = engine_set.as_ref().and_then(|source| source.directory()).map(Path::to_owned);
 
     let write = in_background(move || {
         let types = machine.types().clone();
@@ -216,7 +230,14 @@ async fn found(
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });
 
-    let write = write.await?;
+    let write = match (write.await, records.zip(state)) {
+        (Err(error), Some((records, state))) => {
+            return Err(in_background(move || damaged_records(&records, &state))
+                .await
+                .unwrap_or(error));
+        }
+        (written, _) => written?,
+    };
     let record = write
         .record
         .as_deref()

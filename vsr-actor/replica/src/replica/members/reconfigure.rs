@@ -160,7 +160,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// # Errors
     /// Returns an error if this replica is not the primary, no suitable successor is reachable, the
-    /// successor is behind, or it does not take over in time. That is four heartbeat timeouts, or up to twenty while a
+    /// successor is behind or would give way to an older binary, or it does not take over in time. That is four heartbeat timeouts, or up to twenty while a
     /// primary that has left its view has no news of the next.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (sender, receiver) = oneshot::channel();
@@ -203,7 +203,10 @@ impl<M: StateMachine> Handle<M> {
 
     async fn hand_over_failure(&self, successor: ReplicaId) -> Option<HandOverError> {
         // Only the primary knows its reason. A backup that has asked for the role can tell whether it lags.
-        let is_behind = matches!(self.status().protocol.unready, Some(Unready::Behind { .. }));
+        let is_behind = matches!(
+            self.status().protocol.unready,
+            Some(Unready::Behind { .. } | Unready::Damaged)
+        );
         if successor == self.id() && is_behind {
             return Some(HandOverError::Behind { id: successor });
         }

@@ -41,16 +41,20 @@ const OTHER_TYPE: &str = "cannot check that the log was replayed with the same r
 impl ReplicaTask {
     /// Runs the checks of a start.
     pub(crate) async fn check_replay(&mut self) -> Result<(), ReplicaError> {
-        // A log that is lost or was rolled back is not replayed.
-        let is_kept =
-            |(snapshot, _): &(Arc<Snapshot>, u32)| self.core.hash_at(snapshot.op()).is_some();
+        // A log that is lost or was rolled back is not replayed, nor is one whose state is damaged.
+        let has_state = self.core.has_state();
+        let is_kept = |(snapshot, _): &(Arc<Snapshot>, u32)| {
+            has_state && self.core.hash_at(snapshot.op()).is_some()
+        };
         if let Some((snapshot, version)) = self.replay.newer_snapshot.clone().filter(is_kept) {
             self.replay_through(snapshot.op()).await?;
             check_fields(&self.user.machine, &snapshot, version)?;
         }
 
-        let expected =
-            self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
+        let expected = self
+            .replay
+            .expected
+            .filter(|mark| has_state && self.core.hash_at(mark.op) == Some(mark.hash));
         if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
             self.replay_through(mark.op).await?;
             if !self.agrees_with(&mark)? {

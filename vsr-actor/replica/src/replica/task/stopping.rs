@@ -41,17 +41,20 @@ impl ReplicaTask {
 
         let Some(shutdown) = &mut self.shutdown else { return Ok(false) };
         shutdown.note_waiting(self.user.host.as_deref().map_or(0, Host::waiting), now.monotonic);
-        if !shutdown.begin_leaving(&status, now.monotonic, is_idle) {
-            return Ok(shutdown.advance(&mut self.core, now.monotonic, wants_snapshot));
-        }
-
-        // The primary has finished waiting for its requests, and now hands its role over.
-        self.telemetry.handing_over(&self.core, status.view);
-        self.follow_ups.push(Input::Leave);
-        if self.restoring.is_none() {
+        if shutdown.begin_leaving(&status, now.monotonic, is_idle) {
+            // The replica has finished waiting for its requests. A primary now hands its role over, and any other declines it.
+            if status.is_primary {
+                self.telemetry.handing_over(&self.core, status.view);
+            }
+            self.follow_ups.push(Input::Leave);
+            if self.restoring.is_some() {
+                return Ok(false);
+            }
             self.settle(now)?;
         }
-        Ok(false)
+
+        let Some(shutdown) = &mut self.shutdown else { return Ok(false) };
+        Ok(shutdown.advance(&mut self.core, now.monotonic, wants_snapshot))
     }
 
     /// Returns whether a graceful stop should end with a snapshot.

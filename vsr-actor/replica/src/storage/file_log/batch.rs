@@ -85,8 +85,7 @@ fn take(bytes: &mut Bytes) -> Result<DecodedWrite, DecodeError> {
     Ok(DecodedWrite { record, reset: flags & RESET != 0, snapshot, truncate_above, entries })
 }
 
-/// The result of replaying the frames of a log. Trimmed entries are kept, because the older snapshot may need
-/// them.
+/// The result of replaying the frames of a log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Contents {
     pub(super) record: Option<Record>,
@@ -96,6 +95,10 @@ pub(super) struct Contents {
     pub(super) entries: VecDeque<Entry>,
     pub(super) commit: OpNumber,
     pub(super) trim: OpNumber,
+    /// Whether trimmed entries stay. Otherwise a start holds no more entries than the replica did when it wrote them.
+    pub(super) keeps_trimmed: bool,
+    /// The last operation that was dropped because it was trimmed.
+    pub(super) dropped: OpNumber,
 }
 
 impl Contents {
@@ -104,6 +107,7 @@ impl Contents {
         for write in writes {
             if write.reset {
                 self.entries.clear();
+                self.dropped = OpNumber(0);
             }
             if let Some(record) = write.record {
                 self.record = Some(record);
@@ -123,5 +127,16 @@ impl Contents {
             self.entries.extend(write.entries);
         }
         (self.commit, self.trim, self.snapshot) = (header.commit, header.trim, header.snapshot);
+
+        if !self.keeps_trimmed {
+            self.drop_through(self.trim.min(self.snapshot.op));
+        }
+    }
+
+    fn drop_through(&mut self, op: OpNumber) {
+        while let Some(last) = self.entries.front().map(Entry::last).filter(|last| *last <= op) {
+            self.dropped = self.dropped.max(last);
+            self.entries.pop_front();
+        }
     }
 }

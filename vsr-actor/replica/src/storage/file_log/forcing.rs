@@ -103,7 +103,7 @@ impl FileLog {
     ) -> Result<(Restored, Description), StorageError> {
         if from.is_dir() {
             let copy = Self::new(from);
-            return copy.described(copy.inspect()?);
+            return copy.described(copy.inspect_with(|found| found)?);
         }
         Self::inspect_snapshot(from, scratch)
     }

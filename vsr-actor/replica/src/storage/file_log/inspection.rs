@@ -17,7 +17,8 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use vsr_core::{
-    Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber,
+    Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, State,
+    ViewNumber,
 };
 
 /// The contents of a stopped replica's directory, as returned by [`FileLog::inspect`].
@@ -34,6 +35,8 @@ pub struct Inspection {
     pub snapshot: OpNumber,
     /// A description of the first damage found. The other fields cover only the data that is still usable.
     pub damage: Option<String>,
+    /// What keeps the actors on disk from being read. The other fields describe the log, which does not depend on them.
+    pub records_damage: Option<String>,
     restored: Restored,
 }
 
@@ -62,6 +65,25 @@ impl Inspection {
     }
 }
 
+/// Reads the records in `directory` that a snapshot's state needs, and describes what is wrong with them.
+#[cfg(feature = "disk")]
+pub(crate) fn records_damage(directory: &Path, state: &State) -> Option<String> {
+    let magic = vsr_disk::Checkpoint::MAGIC;
+    state.read(0, magic.len()).ok().filter(|start| **start == magic)?;
+
+    let checkpoint = match state.read(0, usize::MAX) {
+        Ok(checkpoint) => checkpoint,
+        Err(error) => return Some(format!("the checkpoint cannot be read: {error}")),
+    };
+    let error = vsr_disk::verify_records(directory, &mut &checkpoint[..]).err()?;
+    Some(crate::ErrorChain(&error).to_string())
+}
+
+#[cfg(not(feature = "disk"))]
+pub(crate) fn records_damage(_directory: &Path, _state: &State) -> Option<String> {
+    None
+}
+
 /// Returns the contents of a storage that has only this snapshot.
 pub(super) fn restored_from(owner: Identity, snapshot: Snapshot) -> Restored {
     let op = snapshot.op();
@@ -88,16 +110,29 @@ pub(super) fn restored_from(owner: Identity, snapshot: Snapshot) -> Restored {
 
 impl FileLog {
     /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is
-    /// written, so the directory may be read-only.
+    /// written there, so the directory may be read-only. Actors on disk are read through links in the temporary directory.
     ///
     /// # Errors
     /// Returns an error if the replica is running, or if its record or another file cannot be read.
     pub fn inspect(&self) -> Result<Option<Inspection>, StorageError> {
+        self.inspect_with(|found| {
+            let records = replacement::current_path(&self.directory, names::ACTOR_RECORDS);
+            let state = found.restored.snapshot.as_ref().map(|snapshot| snapshot.state());
+            let records_damage = state.and_then(|state| records_damage(&records, state));
+            Inspection { records_damage, ..found }
+        })
+    }
+
+    /// Reads the log, and passes it to `check` while the directory is locked.
+    pub(super) fn inspect_with(
+        &self,
+        check: impl FnOnce(Inspection) -> Inspection,
+    ) -> Result<Option<Inspection>, StorageError> {
         if self.record()?.is_none() {
             return Ok(None);
         }
         let _lock = lock::share(&self.directory)?;
-        self.look()
+        Ok(self.look()?.map(check))
     }
 
     /// Reads a single snapshot or backup file.
@@ -134,7 +169,7 @@ impl FileLog {
             match snapshots.get(name, &identity)? {
                 Ok(snapshot) => {
                     let snapshot = Arc::new(snapshot);
-                    ground = stand_on(&log, Some(snapshot.clone()));
+                    ground = stand_on(&*files, &log, Some(snapshot.clone()))?;
                     newest_snapshot.get_or_insert(snapshot);
                 }
                 Err(what) => damage = damage.or(Some(what)),
@@ -143,7 +178,10 @@ impl FileLog {
                 break;
             }
         }
-        let ground = ground.or_else(|| stand_on(&log, None));
+        let ground = match ground {
+            Some(ground) => Some(ground),
+            None => stand_on(&*files, &log, None)?,
+        };
         let (has_ground, written) = (ground.is_some(), newest.slot.sequence);
         let (snapshot, entries) = match ground {
             Some(ground) => (ground.snapshot, ground.entries),
@@ -171,6 +209,14 @@ impl FileLog {
         let log =
             if op.0 == 0 && record.formed && !is_whole { LogState::Lost } else { LogState::Intact };
         let restored = Restored { record: Some(record.clone()), snapshot, entries, commit, log };
-        Ok(Some(Inspection { record, op, commit, snapshot: at, damage, restored }))
+        Ok(Some(Inspection {
+            record,
+            op,
+            commit,
+            snapshot: at,
+            damage,
+            records_damage: None,
+            restored,
+        }))
     }
 }

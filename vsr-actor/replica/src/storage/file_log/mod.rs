@@ -41,6 +41,7 @@ pub(crate) use files::failed_at;
 pub use files::remove_large_file;
 pub(crate) use files::{Directory, Files};
 pub use inspection::Inspection;
+pub(crate) use inspection::records_damage;
 use paused::Hold;
 pub(crate) use pinned::Pinned;
 use stage::Stages;

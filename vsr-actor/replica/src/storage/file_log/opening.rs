@@ -7,6 +7,7 @@
 
 use super::{
     Durability,
+    batch::Contents,
     engine::{Engine, FrameSummary, GROWTH, Journal, NextSegment, Options, Tail},
     files::{Files, failed, ignore_not_found, is_lack, rewrite},
     format::{Identity, SECTOR, SnapshotName, check_counter},
@@ -305,15 +306,14 @@ fn find_ground(
     notes: &mut Vec<String>,
 ) -> Result<Result<LogBase, String>, StorageError> {
     let contents = &log.contents;
-    let follow = |pair: (&Entry, &Entry)| {
-        pair.1.first() == pair.0.last().next() && pair.1.parent() == pair.0.hash()
-    };
-    if !contents.entries.iter().zip(contents.entries.iter().skip(1)).all(follow) {
+    if !is_chain(contents) {
         return Ok(Err("its entries are not consecutive".into()));
     }
     let named = contents.snapshot;
     if named.op.0 == 0 {
-        return Ok(stand_on(log, None).ok_or_else(|| "its first entries are missing".into()));
+        return Ok(
+            stand_on(files, log, None)?.ok_or_else(|| "its first entries are missing".into())
+        );
     }
     let mut found = snapshots.get(named, identity)?;
     if let Err(what) = &found {
@@ -337,13 +337,32 @@ fn find_ground(
         Ok(snapshot) => Arc::new(snapshot),
         Err(what) => return Ok(Err(what)),
     };
-    Ok(stand_on(log, Some(snapshot))
+    Ok(stand_on(files, log, Some(snapshot))?
         .ok_or_else(|| "it does not continue from any readable snapshot".into()))
 }
 
 /// Returns the entries that follow `snapshot`, or `None` if there is a gap.
-pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<LogBase> {
-    let contents = &log.contents;
+pub(super) fn stand_on(
+    files: &dyn Files,
+    log: &Log,
+    snapshot: Option<Arc<Snapshot>>,
+) -> Result<Option<LogBase>, StorageError> {
+    let at = snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
+    if at >= log.contents.dropped {
+        return Ok(continued(&log.contents, snapshot));
+    }
+
+    // Only the older snapshot needs trimmed entries, when the newer one is damaged.
+    let contents = log.with_trimmed_entries(files)?.filter(is_chain);
+    Ok(contents.and_then(|contents| continued(&contents, snapshot)))
+}
+
+fn is_chain(contents: &Contents) -> bool {
+    let mut pairs = contents.entries.iter().zip(contents.entries.iter().skip(1));
+    pairs.all(|(one, next)| next.first() == one.last().next() && next.parent() == one.hash())
+}
+
+fn continued(contents: &Contents, snapshot: Option<Arc<Snapshot>>) -> Option<LogBase> {
     let at = snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
     let hash = snapshot.as_ref().map_or_else(Default::default, |snapshot| snapshot.hash());
     let meets = match contents.entries.iter().find(|entry| entry.last() > at) {

@@ -92,18 +92,36 @@ pub(super) fn prefix(
         .filter(|number| *number >= from)
         .collect();
     numbers.sort_unstable();
-    let mut log = Log::default();
-    for number in numbers {
-        match log.read(files, number) {
-            Ok(()) => {}
-            Err(Stop::Suspect(what)) => return Ok((log, Some(what))),
-            Err(Stop::Error(error)) => return Err(error),
-        }
-    }
-    Ok((log, None))
+    Log::default().read_segments(files, numbers)
 }
 
 impl Log {
+    /// Reads the same frames again, and keeps their trimmed entries. Returns `None` if the files have changed.
+    pub(super) fn with_trimmed_entries(
+        &self,
+        files: &dyn Files,
+    ) -> Result<Option<Contents>, StorageError> {
+        let contents = Contents { keeps_trimmed: true, ..Contents::default() };
+        let numbers = self.segments.iter().map(|segment| segment.number).collect();
+        let (again, _) = Self { contents, ..Self::default() }.read_segments(files, numbers)?;
+        Ok(((again.sequence, again.chain) == (self.sequence, self.chain)).then_some(again.contents))
+    }
+
+    fn read_segments(
+        mut self,
+        files: &dyn Files,
+        numbers: Vec<u64>,
+    ) -> Result<(Self, Option<String>), StorageError> {
+        for number in numbers {
+            match self.read(files, number) {
+                Ok(()) => {}
+                Err(Stop::Suspect(what)) => return Ok((self, Some(what))),
+                Err(Stop::Error(error)) => return Err(error),
+            }
+        }
+        Ok((self, None))
+    }
+
     fn read(&mut self, files: &dyn Files, number: u64) -> Result<(), Stop> {
         let name = names::segment(number);
         let at = files.path(&name);

@@ -84,7 +84,7 @@ impl Snapshots {
         };
         complete(blob, snapshot, identity, &[], &names::snapshot(kept))?;
         self.open.push((kept, Arc::downgrade(&blob.file)));
-        self.kept.retain(|other| other.op != kept.op);
+        // A snapshot that repairs the records may have the op of the newest. The stable sort puts it behind that.
         self.kept.push(kept);
         self.kept.sort_by_key(|snapshot| snapshot.op);
         Ok(())

@@ -11,6 +11,7 @@ use hyper_util::{
 };
 use opentelemetry_http::{HttpClient, HttpError};
 use opentelemetry_otlp::OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT;
+use parking_lot::Mutex;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     runtime::{self, Runtime},
@@ -30,7 +31,7 @@ type Connections = legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 #[derive(Debug)]
 pub(super) struct Client {
-    connections: Connections,
+    connections: Mutex<Connections>,
     timeout: Duration,
     /// The SDK's thread has none. Its worker notices when the collector closes an idle connection.
     runtime: Runtime,
@@ -40,9 +41,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new() -> Result<Self, String> {
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls_config()?);
-        let connector = connector.https_or_http().enable_http1().build();
-        let connections = legacy::Client::builder(TokioExecutor::new()).build(connector);
+        let connections = Mutex::new(connections()?);
         let timeout = request_timeout()?;
 
         let runtime = runtime::Builder::new_multi_thread()
@@ -55,12 +54,26 @@ impl Client {
     }
 
     async fn exchange(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let sent = self.connections.request(request.map(Full::new)).await;
-        let (head, body) = sent?.into_parts();
+        let sending = self.connections.lock().request(request.map(Full::new));
+        let (head, body) = sending.await.inspect_err(|_| self.reload_certificates())?.into_parts();
 
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?;
         Ok(Response::from_parts(head, body.to_bytes()))
     }
+
+    /// A request may have failed because a certificate has expired, and its file may have been renewed since.
+    fn reload_certificates(&self) {
+        // Unusable files leave the earlier certificates in use, and the request's error is logged.
+        if let Ok(renewed) = connections() {
+            *self.connections.lock() = renewed;
+        }
+    }
+}
+
+fn connections() -> Result<Connections, String> {
+    let connector = HttpsConnectorBuilder::new().with_tls_config(tls_config()?);
+    let connector = connector.https_or_http().enable_http1().build();
+    Ok(legacy::Client::builder(TokioExecutor::new()).build(connector))
 }
 
 #[async_trait]

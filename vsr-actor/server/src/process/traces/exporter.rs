@@ -4,14 +4,30 @@ use super::{
     client::Client,
     variables::{Variable, exporter_setting},
 };
+use opentelemetry::KeyValue;
 use opentelemetry_otlp::WithHttpConfig;
 use opentelemetry_sdk::{
     Resource,
     error::OTelSdkResult,
     trace::{SpanData, SpanExporter},
 };
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
 use tokio::sync::watch;
+use vsr_actor::{ReplicaId, vsr_core::ClusterId};
+
+/// They are known only once the replica has opened its directory, which is too late for the SDK's resource.
+static REPLICA_ATTRIBUTES: OnceLock<[KeyValue; 2]> = OnceLock::new();
+
+/// Makes all spans name the replica that this process serves.
+pub(in crate::process) fn name_replica(cluster: ClusterId, replica: ReplicaId) {
+    _ = REPLICA_ATTRIBUTES.set([
+        KeyValue::new("vsr.cluster.id", cluster.0.to_string()),
+        KeyValue::new("vsr.replica.id", replica.0.to_string()),
+    ]);
+}
 
 #[derive(Debug)]
 pub(super) struct Exporter {
@@ -42,7 +58,11 @@ impl Exporter {
 
 impl SpanExporter for Exporter {
     /// It returns no error, because the SDK would log one for every batch of an outage.
-    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+    async fn export(&self, mut batch: Vec<SpanData>) -> OTelSdkResult {
+        for span in &mut batch {
+            span.attributes.extend(REPLICA_ATTRIBUTES.get().into_iter().flatten().cloned());
+        }
+
         if let Err(error) = self.otlp.export(batch).await {
             if self.failures.fetch_add(1, Relaxed) == 0 {
                 let error =

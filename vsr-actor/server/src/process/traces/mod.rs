@@ -9,6 +9,8 @@ mod provider;
 mod variables;
 
 #[cfg(feature = "opentelemetry")]
+pub(super) use exporter::name_replica;
+#[cfg(feature = "opentelemetry")]
 pub(super) use provider::{finish, install};
 
 /// Installs `logs` as the subscriber, unless the application has installed its own.
@@ -23,3 +25,6 @@ pub(super) fn install(_: &crate::Program, logs: impl tracing_subscriber::util::S
 
 #[cfg(not(feature = "opentelemetry"))]
 pub(super) fn finish() {}
+
+#[cfg(not(feature = "opentelemetry"))]
+pub(super) fn name_replica(_: vsr_actor::vsr_core::ClusterId, _: vsr_actor::ReplicaId) {}

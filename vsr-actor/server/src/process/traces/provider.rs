@@ -4,13 +4,15 @@ use super::{
     exporter::Exporter,
     variables::{ask_for_export, variable},
 };
-use crate::Program;
+use crate::{Program, settings::host_name};
 use opentelemetry::{Context, KeyValue, global, trace::TracerProvider};
 use opentelemetry_sdk::{
     Resource,
     propagation::TraceContextPropagator,
     resource::{EnvResourceDetector, TelemetryResourceDetector},
-    trace::{BatchConfigBuilder, BatchSpanProcessor, SdkTracerProvider},
+    trace::{
+        BatchConfigBuilder, BatchSpanProcessor, IdGenerator, RandomIdGenerator, SdkTracerProvider,
+    },
 };
 use std::{io, sync::OnceLock, time::Duration};
 use tracing::{Level, Metadata, Subscriber, subscriber::with_default};
@@ -77,13 +79,14 @@ fn provider(program: &Program) -> Result<Option<SdkTracerProvider>, String> {
     if variable("OTEL_BSP_SCHEDULE_DELAY").is_none() {
         batches = batches.with_scheduled_delay(EXPORT_DELAY);
     }
-    let processor =
-        BatchSpanProcessor::builder(Exporter::new()?).with_batch_config(batches.build());
 
-    // The SDK warns of an invalid sampler, and there is no subscriber yet.
+    // The SDK warns of an invalid sampler or compression, and there is no subscriber yet.
     let warnings = tracing_subscriber::fmt().with_max_level(Level::WARN).with_ansi(false);
-    let builder =
-        with_default(warnings.with_writer(io::stderr).finish(), SdkTracerProvider::builder);
+    let (exporter, builder) = with_default(warnings.with_writer(io::stderr).finish(), || {
+        (Exporter::new(), SdkTracerProvider::builder())
+    });
+
+    let processor = BatchSpanProcessor::builder(exporter?).with_batch_config(batches.build());
     Ok(Some(
         builder.with_span_processor(processor.build()).with_resource(resource(program)).build(),
     ))
@@ -94,9 +97,15 @@ fn resource(program: &Program) -> Resource {
     let version = program.version.map(|version| KeyValue::new("service.version", version));
     let name = variable("OTEL_SERVICE_NAME").map(|set| KeyValue::new("service.name", set.value));
 
+    let host = host_name::name().map(|name| KeyValue::new("host.name", name));
+    // In containers, all processes have the same id.
+    let instance = RandomIdGenerator::default().new_trace_id().to_string();
+
     Resource::builder_empty()
         .with_service_name(program.name)
         .with_attributes(version)
+        .with_attribute(KeyValue::new("service.instance.id", instance))
+        .with_attributes(host)
         .with_attribute(KeyValue::new("process.pid", i64::from(std::process::id())))
         .with_detector(Box::new(TelemetryResourceDetector))
         .with_detector(Box::new(EnvResourceDetector::new()))

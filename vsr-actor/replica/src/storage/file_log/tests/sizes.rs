@@ -5,7 +5,7 @@ use super::{
         FileLog,
         engine::{Engine, Fault, NextSegment, Options},
         files::{Directory, Files},
-        names, opening,
+        names, opening, scan,
     },
     growing, holds,
     memory::{Memory, Moment},
@@ -218,4 +218,19 @@ fn only_segments_for_small_frames_are_filled_with_zeros() {
             "frames of {bytes} bytes"
         );
     }
+}
+
+#[test]
+fn a_start_holds_no_entry_that_the_replica_had_trimmed() {
+    let disk = OnDisk::default();
+    let writes = script::asked(vec![5; 40]);
+    write_all(&mut disk.open().0, &writes);
+
+    let files = Directory(disk.0.to_path_buf());
+    let names = files.list().expect("the directory exists");
+    let (log, _) = scan::prefix(&files, &names, 0).expect("the log is intact");
+
+    let kept = model(&writes).entries;
+    assert!(kept.len() < 20, "the replica has trimmed its log");
+    assert_eq!(Vec::from(log.contents.entries), kept);
 }
