@@ -48,14 +48,14 @@ fn damaged_states_lose_nothing() {
         explore_damaged(replicas, losses, damages, bounds).expect("groups have that size")
     };
 
-    let report = search(2, 0, 1, Bounds { crashes: 1, ..bounds });
+    let report = search(2, 0, 2, bounds);
     assert_eq!(report.end, End::Exhausted, "{report}");
     let report = search(3, 1, 2, bounds_to(bounds, 7));
     assert_eq!(report.end, End::Depth, "{report}");
 
     for switch in [RuleSwitch::CutLogAtRepair, RuleSwitch::LeadAlthoughDeclining] {
         let mutations = Mutations::default().with_switch(switch);
-        let report = search(2, 0, 1, Bounds { mutations, crashes: 1, ..bounds });
+        let report = search(2, 0, 1, Bounds { mutations, ..bounds });
         assert_eq!(report.end, End::Violation, "{switch:?}: {report}");
     }
 }
