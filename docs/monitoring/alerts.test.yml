@@ -798,8 +798,8 @@ tests:
       - { series: 'vsr_up{job="shop", instance="b", replica="0", group="0"}', values: 1x30 }
       - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x30 }
       - { series: 'vsr_transport_info{job="shop", instance="b", replica="0", cluster="2"}', values: 1x30 }
-      - { series: 'vsr_replicated_time_seconds{job="shop", instance="a", replica="0", group="0"}', values: 0+60x9 86400+60x20 }
-      - { series: 'vsr_replicated_time_seconds{job="shop", instance="b", replica="0", group="0"}', values: 0x30 }
+      - { series: 'vsr_replicated_unix_time{job="shop", instance="a", replica="0", group="0"}', values: 0+60x9 86400+60x20 }
+      - { series: 'vsr_replicated_unix_time{job="shop", instance="b", replica="0", group="0"}', values: 0x30 }
     promql_expr_test:
       - expr: *firing
         eval_time: 14m

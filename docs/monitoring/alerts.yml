@@ -202,7 +202,7 @@ groups:
 
       # The gauge has the time of the last operation, which is never ahead of the group's time.
       - alert: VsrTimeAhead
-        expr: max by (job, namespace, cluster, group) (vsr_replicated_time_seconds * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) - time() > 300
+        expr: max by (job, namespace, cluster, group) (vsr_replicated_unix_time * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) - time() > 300
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -109,6 +109,13 @@ impl Replica {
         if is_own_right { self.time } else { self.time.following(clock) }
     }
 
+    /// Returns replicated time for the status. Until the reports have come, this replica's own clock is the best
+    /// estimate of the group's downtime.
+    #[inline]
+    pub(crate) fn estimated_time(&self) -> ReplicatedTime {
+        if self.awaits_clocks() { self.time } else { self.agreed_time() }
+    }
+
     fn compares_clocks(&self) -> bool {
         let switch = if self.time.is_followed() {
             RuleSwitch::SteerByOwnClock

@@ -147,7 +147,7 @@ impl Replica {
             peers: self.peers.up(),
             tolerated_failures: self.links.failures().map(|failures| failures as u8),
             unready: self.unready(),
-            time: self.agreed_time(),
+            time: self.estimated_time(),
         }
     }
 }

@@ -97,7 +97,7 @@ fn survives_in(limit_mib: u64, products: u64) {
     // Two million fsyncs would take hours on some disks. They need no memory, and `kill -9` loses nothing without them.
     let start = |id: usize| {
         let line = shop.serve_line(id);
-        shop.spawn(&programs[id], &format!("{line} --archive archive --durability 100ms"))
+        shop.spawn(&programs[id], &format!("{line} --archive archive --durability interval=100ms"))
     };
     let mut servers = [0, 1, 2].map(start);
     await_all_ready(&shop);

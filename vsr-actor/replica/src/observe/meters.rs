@@ -357,7 +357,7 @@ meters! {
     /// The value of `vsr_catch_up_bytes` above which a transfer to another replica starts again.
     catch_up_limit_bytes: Gauge;
     /// The replicated time of the last operation that this replica knows of, in seconds since 1970.
-    replicated_time_seconds: Gauge;
+    replicated_unix_time: Gauge;
     /// Open sessions.
     sessions: Gauge;
     /// Pending reads that bypass the log.

@@ -180,7 +180,7 @@ impl Telemetry {
         meters.log_operations.take(status.log_ops as f64);
         meters.catch_up_bytes.take(status.catch_up_bytes as f64);
         meters.catch_up_limit_bytes.take(status.catch_up_bytes_max as f64);
-        meters.replicated_time_seconds.take(status.time.last() as f64 / 1e9);
+        meters.replicated_unix_time.take(status.time.last() as f64 / 1e9);
         meters.sessions.take(status.sessions as f64);
         meters.reads_waiting.take(status.reads as f64);
     }

@@ -125,5 +125,7 @@ fn directories_of_format_2_open_and_their_members_change() {
         assert_eq!(code, Some(0), "{name}: {told}");
         second.set("hello", "again");
         assert_eq!(first.value("hello"), "again", "{name}");
+        // The first write has made the time skip the group's downtime.
+        assert_eq!(first.say("EXPIRETIME ends-in-2100"), [":4102444800"], "{name}");
     }
 }

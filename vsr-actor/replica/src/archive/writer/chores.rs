@@ -140,7 +140,7 @@ impl Chores {
         // A clock that is far ahead must not end the retention early.
         let now = self.member.replicated_time();
         let keep = u64::try_from(self.config.keep.as_nanos()).unwrap_or(u64::MAX);
-        let oldest = now.min(Clock::new().now().unix).saturating_sub(keep);
+        let oldest = self.member.reached_time().min(Clock::new().now().unix).saturating_sub(keep);
 
         let earlier_proofs = self.archive.proofs(self.line).await?;
         self.archive.put_marker(&self.line.proof(now)).await?;

@@ -183,6 +183,8 @@ pub fn delay_of_effects<M: StateMachine>(replica: &Handle<M>) -> Option<Duration
 trait Member: Send + Sync {
     fn membership(&self) -> Membership;
     fn replicated_time(&self) -> u64;
+    /// Returns a time that the group has certainly reached, even if this replica's clock is wrong.
+    fn reached_time(&self) -> u64;
     /// Returns a durable snapshot that includes `op`, or requests one.
     fn snapshot(&self, op: u64) -> Boxed<'_, Result<BackupCheckpoint, ReplicaError>>;
     /// Waits until the replica has stopped, and returns whether that was graceful.
@@ -198,6 +200,11 @@ impl<M: StateMachine> Member for Handle<M> {
 
     fn replicated_time(&self) -> u64 {
         Handle::replicated_time(self)
+    }
+
+    fn reached_time(&self) -> u64 {
+        let time = self.status().protocol.time;
+        if time.is_followed() { Handle::replicated_time(self) } else { time.last() }
     }
 
     fn snapshot(&self, op: u64) -> Boxed<'_, Result<BackupCheckpoint, ReplicaError>> {
