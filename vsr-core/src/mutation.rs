@@ -540,6 +540,8 @@ switches! {
     CutLogAtRepair = "cut-log-at-repair",
     /// F14: take no snapshot for a replica that needs a newer one.
     NoSnapshotOnRequest = "no-snapshot-on-request",
+    /// F14: fetch no missing entries until the state has arrived.
+    GapWaitsForState = "gap-waits-for-state",
     /// F14: do not vote against a dead primary while the state is arriving.
     RepairPostponesVote = "repair-postpones-vote",
     /// C20: do not tell the others of a shutdown.

@@ -90,6 +90,7 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R12", HandOverOnlyWhenCommitted, "hand_over_goes_ahead_of_slow_writes", "R1 primary"),
     ("W7", AssumeWindows, "rolled_back_binary_gets_whole_messages", "c1 5 answered"),
     ("F14", NoSnapshotOnRequest, "source_takes_a_snapshot_for_a_damaged_replica", "R1 ready"),
+    ("F14", GapWaitsForState, "damaged_replica_fills_its_log_without_a_snapshot", "c1 3 = 3"),
     ("F14", RepairPostponesVote, "replica_votes_while_its_state_arrives", "R2 view 1"),
     ("C20", DeclineInSilence, "two_damaged_replicas_fetch_from_the_third", "R2 primary"),
     ("C20", LeaveInSilence, "last_older_binary_leaves_without_a_timeout", "c1 1 = nil"),

@@ -362,7 +362,7 @@ impl Replica {
         }
     }
 
-    fn log_is_oversized(&self) -> bool {
+    pub(super) fn log_is_oversized(&self) -> bool {
         let limits = &self.config.limits;
         let too_large =
             self.log.bytes() > limits.log_bytes_max && !self.mutated(Mutation::BoundByOpsAlone);

@@ -258,7 +258,7 @@ impl Replica {
             self.transfer.is_some() && self.feeder().is_some_and(|feeder| feeder != lane.peer);
         let wants_entries = matches!(self.mode, Mode::Backup(_))
             && self.is_member()
-            && self.has_state()
+            && self.takes_missing_entries()
             && !has_other_source;
         let end = self.log.end();
         let log_end =

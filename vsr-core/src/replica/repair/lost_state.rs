@@ -49,6 +49,21 @@ impl Replica {
         }
     }
 
+    /// Whether a backup takes the entries that it lacks. Without a state, only a snapshot can make room in its log, and a
+    /// feed that waited for room would hold that up.
+    pub(crate) fn takes_missing_entries(&self) -> bool {
+        self.has_state()
+            || !self.log_is_oversized() && !self.switched_off(RuleSwitch::GapWaitsForState)
+    }
+
+    /// Whether a backup asks for entries, rather than for its lost state. The group may need its acknowledgements, and
+    /// an earlier release may not have a snapshot for a long time.
+    pub(super) fn asks_for_entries(&self) -> bool {
+        let has_gap =
+            self.transfer.as_ref().is_some_and(|transfer| self.log.op() < transfer.target);
+        self.has_state() || has_gap && self.incoming.is_none() && self.takes_missing_entries()
+    }
+
     /// Takes the state of a snapshot that the log already reaches, and keeps the log.
     pub(super) fn adopt_state(&mut self, arrived: Arrived) -> Result<(), Ignored> {
         let snapshot = &arrived.snapshot;

@@ -135,7 +135,7 @@ impl Replica {
         let fresh_nonce =
             self.mutated(Mutation::NonceEachRequest).then(|| self.draw_transfer_nonce());
 
-        let has_state = self.has_state();
+        let asks_for_entries = self.asks_for_entries();
         let oldest_useful = self.oldest_useful_snapshot(self.commit);
 
         let Some(transfer) = &mut self.transfer else { return };
@@ -145,7 +145,7 @@ impl Replica {
         // A gap is filled at the end of the local log. Another view's log continues what is staged,
         // because the local entries above the commit-number may not belong to it.
         let fills_gap = purpose == Some(Purpose::FillGap);
-        let (after, hash) = if fills_gap && has_state {
+        let (after, hash) = if fills_gap && asks_for_entries {
             (end.op, end.hash)
         } else if !fills_gap && transfer.compares {
             (OpNumber(0), Hash::default())
@@ -334,8 +334,7 @@ impl Replica {
         commit: OpNumber,
         suffix: &Suffix,
     ) -> Result<(), Ignored> {
-        // A feed that waits for room would hold up the snapshot, and only that can make room.
-        if !self.has_state() {
+        if !self.takes_missing_entries() {
             return Err(Ignored::Recovering);
         }
 
