@@ -174,10 +174,19 @@ impl BusyGroup {
         self.network.0.lock().unwrap().remove(&ReplicaId(id));
     }
 
-    /// Replaces a replica's binary, and goes on as soon as it is ready.
-    async fn upgrade(&self, id: u32, downtime: Duration) {
+    async fn stop(&self, id: u32) {
         with_handle!(self.replica(id), handle => handle.shutdown().await.unwrap());
         self.network.0.lock().unwrap().remove(&ReplicaId(id));
+    }
+
+    async fn end_calls(&mut self) {
+        self.callers.shutdown().await;
+        sleep(20 * SECOND).await;
+    }
+
+    /// Replaces a replica's binary, and goes on as soon as it is ready.
+    async fn upgrade(&self, id: u32, downtime: Duration) {
+        self.stop(id).await;
         sleep(downtime).await;
 
         self.launch(id, true).await;
@@ -187,8 +196,7 @@ impl BusyGroup {
 
     /// Ends the calls, and returns the longest wait. A call that has failed waits until a later one succeeds.
     async fn longest_wait(mut self) -> Duration {
-        self.callers.shutdown().await;
-        sleep(20 * SECOND).await;
+        self.end_calls().await;
 
         let calls = self.calls.lock().unwrap();
         let wait_of = |(index, (began, _)): (usize, &(Instant, _))| {
@@ -273,4 +281,24 @@ async fn a_handover_that_an_older_binary_would_undo_is_refused() {
     let refusal = HandOverError::OlderBinary { id: ReplicaId(0), older: ReplicaId(2) };
     assert_eq!(group.hand_over(2, Some(0)).await, Err(refusal));
     assert_eq!(group.primary(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_group_stops_without_a_timeout() {
+    for is_at_once in [true, false] {
+        let mut group = BusyGroup::start(10 * MILLISECOND).await;
+        group.end_calls().await;
+
+        let began = Instant::now();
+        if is_at_once {
+            tokio::join!(group.stop(0), group.stop(1), group.stop(2));
+        } else {
+            for id in 0..3 {
+                group.stop(id).await;
+            }
+        }
+
+        let time = began.elapsed();
+        assert!(time < 300 * MILLISECOND, "at once: {is_at_once}. The stop took {time:?}");
+    }
 }

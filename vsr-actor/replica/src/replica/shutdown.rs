@@ -95,7 +95,9 @@ impl Shutdown {
         let is_backup = status.status == StatusName::Normal && !status.is_primary;
         let has_left = match self.phase {
             Phase::Answering => return false,
-            Phase::Leaving(Some(view)) => is_backup && status.view > view,
+            Phase::Leaving(Some(view)) => {
+                is_backup && status.view > view || core.all_others_decline()
+            }
             // A view of its own may have started just now.
             Phase::Leaving(None) => !core.is_leading() || status.replicas == 1,
             Phase::Snapshot(op) => {

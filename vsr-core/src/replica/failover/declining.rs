@@ -34,6 +34,16 @@ impl Replica {
         }
     }
 
+    /// For `vsr-actor`: returns whether every other voter declines, or has left after that. A primary that shuts down
+    /// then has no successor to wait for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all_others_decline(&self) -> bool {
+        let is_primary = matches!(self.mode, Mode::Primary(_));
+        let has_left = |voter| is_primary && self.declined_last(voter) && !self.is_awaited(voter);
+        self.other_voters().all(|voter| self.has_declined(voter) || has_left(voter))
+    }
+
     /// Whether this replica is the next primary, and will not start its view.
     #[inline]
     pub(super) fn declines_view(&self) -> bool {

@@ -154,6 +154,11 @@ impl Replica {
         self.build_of(place).is_some_and(|build| build.has(DECLINES) && !self.is_outdated(build))
     }
 
+    /// Whether a member has declined in its latest report, however old that is.
+    pub(crate) fn declined_last(&self, place: usize) -> bool {
+        self.build_of(place).is_some_and(|build| build.has(DECLINES))
+    }
+
     /// Whether a member runs a release that does not report its shutdown.
     pub(crate) fn stops_in_silence(&self, place: usize) -> bool {
         self.build_of(place).is_some_and(|build| !build.has(CAN_DECLINE))
