@@ -2,6 +2,7 @@
 
 use crate::{Checkpoint, DirectoryEngineSet, EngineError, EngineSet, RecordsConfig};
 use std::{io::Read, path::Path, sync::Arc};
+use tempfile::TempDir;
 
 /// Each block is read once, so a larger cache would not help.
 const CACHE_BYTES: u64 = 8 << 20;
@@ -12,8 +13,7 @@ const CACHE_BYTES: u64 = 8 << 20;
 /// # Errors
 /// [`EngineError::Damaged`] names the first damage. After any other error, the records may be intact.
 pub fn verify_records(directory: &Path, checkpoint: &mut dyn Read) -> Result<(), EngineError> {
-    let failed = |source| EngineError::Io { directory: std::env::temp_dir(), source };
-    let scratch = tempfile::tempdir().map_err(failed)?;
+    let scratch = scratch_directory()?;
     let links = scratch.path().join("records");
     let engine_set = Arc::new(DirectoryEngineSet::new(links.clone()));
     engine_set
@@ -21,6 +21,14 @@ pub fn verify_records(directory: &Path, checkpoint: &mut dyn Read) -> Result<(),
         .map_err(|source| EngineError::Io { directory: directory.into(), source })?;
 
     verify(engine_set, checkpoint).map_err(|error| error.moved(&links, directory))
+}
+
+/// A container with a read-only root has no temporary directory, but it has shared memory.
+fn scratch_directory() -> Result<TempDir, EngineError> {
+    tempfile::tempdir().or_else(|source| {
+        let failed = EngineError::Io { directory: std::env::temp_dir(), source };
+        tempfile::tempdir_in("/dev/shm").map_err(|_| failed)
+    })
 }
 
 fn verify(

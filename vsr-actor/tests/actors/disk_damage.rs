@@ -173,3 +173,18 @@ async fn inspect_misses_neither_absent_nor_outdated_records() {
     disk::copy(&earlier.0, &records);
     assert!(damage().is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn inspect_does_not_take_a_failed_read_for_damage() {
+    let group = Damageable::start().await;
+    group.crash(&IDS).await;
+
+    // Unlike a missing permission, a link to itself fails for root too.
+    let records = group.data(ID).join("actor-records");
+    fs::remove_dir_all(&records).unwrap();
+    std::os::unix::fs::symlink(&records, &records).unwrap();
+
+    let found = FileLog::new(group.data(ID)).inspect().unwrap().unwrap();
+    assert_eq!(found.records_damage, None);
+    assert!(found.records_unchecked.unwrap().contains("actor-records"));
+}

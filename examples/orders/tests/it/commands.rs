@@ -1,6 +1,7 @@
 //! The demo, and the command `workflows`.
 
 use crate::shop::{CURRENT, NEXT, Shop};
+use orders::domain::{Add, Product};
 use vsr_test_support::{get, until};
 
 const START_DESK: &str = r#"{"Start":{"customer":"ada","product":"desk","count":1}}"#;
@@ -192,4 +193,29 @@ fn a_command_refuses_a_field_that_its_message_would_drop() {
     let (has_succeeded, output) =
         shop.run(r#"actors send product pen {"Add":{"count":1,"cents":250,"discount":50}}"#);
     assert!(!has_succeeded && output.contains("Add.discount: "), "{output}");
+}
+
+#[test]
+fn inspect_checks_the_actors_without_a_temporary_directory() {
+    let (shop, mut server) = Shop::small();
+    let system = shop.connect();
+
+    // A few actors would all be in the snapshot's file.
+    for number in 0..1200 {
+        let product = system.actor::<Product>(format!("{number:0>200}"));
+        shop.runtime.block_on(product.invoke(Add { count: 1, cents: 1 })).unwrap().unwrap();
+    }
+    server.stop();
+
+    let inspect = || {
+        let mut process = shop.spawn(CURRENT, "TMPDIR=missing inspect --data data-0");
+        process.await_success();
+        process.output()
+    };
+    let intact = inspect();
+    assert!(!intact.contains("damaged") && !intact.contains("unchecked"), "{intact}");
+
+    std::fs::remove_dir_all(shop.directory.join("data-0/actor-records")).unwrap();
+    let damaged = inspect();
+    assert!(damaged.contains("damaged actors"), "{damaged}");
 }

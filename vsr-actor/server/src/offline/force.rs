@@ -105,6 +105,9 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
             "Its actors are damaged, so this fails unless it can do without that part: {what}.\n"
         );
     }
+    if let Some(reason) = &found.records_unchecked {
+        text += &format!("Its actors could not be checked: {reason}.\n");
+    }
     text += "It will become a group of one:\n";
     if !others.is_empty() {
         text += &format!(

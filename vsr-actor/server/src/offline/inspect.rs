@@ -60,6 +60,9 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
             ),
         );
     }
+    if let Some(reason) = &found.records_unchecked {
+        line("unchecked actors", format!("{reason}. They may be intact"));
+    }
     Ok(text)
 }
 

@@ -149,7 +149,7 @@ async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
 /// Returns an error that names the damage of the records in `directory`, if they have any. The step that has met it
 /// knows only that a read has failed.
 fn damaged_records(directory: &Path, state: &State) -> Option<ReplicaError> {
-    let damage = records_damage(directory, state)?;
+    let damage = records_damage(directory, state).ok()??;
     let what = format!(
         "{damage}. Nothing was changed. If this replica and the other survivors are a majority, start them: it then \
          fetches the actors from them. Otherwise force another survivor, or restore the archive or a backup"

@@ -37,6 +37,8 @@ pub struct Inspection {
     pub damage: Option<String>,
     /// What keeps the actors on disk from being read. The other fields describe the log, which does not depend on them.
     pub records_damage: Option<String>,
+    /// Why the actors on disk could not be checked. They may be intact.
+    pub records_unchecked: Option<String>,
     restored: Restored,
 }
 
@@ -65,23 +67,31 @@ impl Inspection {
     }
 }
 
-/// Reads the records in `directory` that a snapshot's state needs, and describes what is wrong with them.
+/// Reads the records in `directory` that a snapshot's state needs, and describes their damage, if they have any.
+///
+/// # Errors
+/// Describes what has prevented the check.
 #[cfg(feature = "disk")]
-pub(crate) fn records_damage(directory: &Path, state: &State) -> Option<String> {
+pub(crate) fn records_damage(directory: &Path, state: &State) -> Result<Option<String>, String> {
     let magic = vsr_disk::Checkpoint::MAGIC;
-    state.read(0, magic.len()).ok().filter(|start| **start == magic)?;
+    if !state.read(0, magic.len()).is_ok_and(|start| *start == magic) {
+        return Ok(None);
+    }
 
-    let checkpoint = match state.read(0, usize::MAX) {
-        Ok(checkpoint) => checkpoint,
-        Err(error) => return Some(format!("the checkpoint cannot be read: {error}")),
+    let checkpoint = state
+        .read(0, usize::MAX)
+        .map_err(|error| format!("the checkpoint cannot be read: {error}"))?;
+    let Err(error) = vsr_disk::verify_records(directory, &mut &checkpoint[..]) else {
+        return Ok(None);
     };
-    let error = vsr_disk::verify_records(directory, &mut &checkpoint[..]).err()?;
-    Some(crate::ErrorChain(&error).to_string())
+
+    let what = crate::ErrorChain(&error).to_string();
+    if error.may_pass() { Err(what) } else { Ok(Some(what)) }
 }
 
 #[cfg(not(feature = "disk"))]
-pub(crate) fn records_damage(_directory: &Path, _state: &State) -> Option<String> {
-    None
+pub(crate) fn records_damage(_directory: &Path, _state: &State) -> Result<Option<String>, String> {
+    Ok(None)
 }
 
 /// Returns the contents of a storage that has only this snapshot.
@@ -118,8 +128,10 @@ impl FileLog {
         self.inspect_with(|found| {
             let records = replacement::current_path(&self.directory, names::ACTOR_RECORDS);
             let state = found.restored.snapshot.as_ref().map(|snapshot| snapshot.state());
-            let records_damage = state.and_then(|state| records_damage(&records, state));
-            Inspection { records_damage, ..found }
+            match state.map_or(Ok(None), |state| records_damage(&records, state)) {
+                Ok(records_damage) => Inspection { records_damage, ..found },
+                Err(reason) => Inspection { records_unchecked: Some(reason), ..found },
+            }
         })
     }
 
@@ -216,6 +228,7 @@ impl FileLog {
             snapshot: at,
             damage,
             records_damage: None,
+            records_unchecked: None,
             restored,
         }))
     }
