@@ -82,8 +82,11 @@ fn kill(server: &mut Process, life: &str) {
     server.kill();
 }
 
-fn await_all_ready(shop: &Shop) {
-    let are_ready = || (0..3).all(|id| shop.status(id).is_ok_and(|status| status["ready"] == true));
+fn await_all_ready(shop: &Shop, servers: &mut [Process]) {
+    let mut are_ready = || {
+        servers.iter_mut().for_each(Process::assert_running);
+        (0..3).all(|id| shop.status(id).is_ok_and(|status| status["ready"] == true))
+    };
     let wait = Wait::every(Duration::from_secs(1)).at_most(Duration::from_secs(600));
     shop.runtime.block_on(wait.until("all servers are ready", async || are_ready()));
 }
@@ -96,11 +99,11 @@ fn survives_in(limit_mib: u64, products: u64) {
 
     // Two million fsyncs would take hours on some disks. They need no memory, and `kill -9` loses nothing without them.
     let start = |id: usize| {
-        let line = shop.serve_line(id);
-        shop.spawn(&programs[id], &format!("{line} --archive archive --durability interval=100ms"))
+        let flags = "--archive archive --durability interval=100ms --http-listen 127.0.0.1:0";
+        shop.spawn(&programs[id], &format!("{} {flags}", shop.serve_line(id)))
     };
     let mut servers = [0, 1, 2].map(start);
-    await_all_ready(&shop);
+    await_all_ready(&shop, &mut servers);
 
     let primary = shop.primary();
     let absent = usize::from(primary + 1) % 3;
@@ -117,11 +120,11 @@ fn survives_in(limit_mib: u64, products: u64) {
     call_alone(2..8);
     servers[absent] = start(absent);
     call_alone(8..10);
-    await_all_ready(&shop);
+    await_all_ready(&shop, &mut servers);
 
     servers.iter_mut().for_each(|server| kill(server, "under load"));
     servers = [0, 1, 2].map(start);
-    await_all_ready(&shop);
+    await_all_ready(&shop, &mut servers);
 
     let system = shop.connect();
     shop.runtime.block_on(async {
