@@ -14,6 +14,7 @@ use super::Replica;
 use crate::{
     id::{OpNumber, ReplicaId, Time},
     mutation::RuleSwitch,
+    nonces::VersionMessage,
     snapshot::Held,
     time::{EARLIEST, Reading, ReplicatedTime},
 };
@@ -186,6 +187,13 @@ impl Replica {
     pub(crate) fn unreported_voters(&self) -> Vec<ReplicaId> {
         let voters = self.other_voters().zip(self.voters_reports());
         voters.filter(|(_, report)| report.is_none()).map(|(voter, _)| self.id_of(voter)).collect()
+    }
+
+    /// Reports to the primary of a new group. This replica has ignored its question if that came during the bootstrap.
+    pub(crate) fn report_clocks_unasked(&mut self) {
+        if self.compares_clocks() {
+            self.send(self.primary_of(self.view), self.version_message(VersionMessage::Answer));
+        }
     }
 
     /// Asks for the reports that this primary waits for, once per heartbeat interval.

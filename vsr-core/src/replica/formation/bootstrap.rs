@@ -206,6 +206,7 @@ impl Replica {
         } else {
             self.set_mode(Mode::Backup(Backup::default()));
             self.start_failure_timer();
+            self.report_clocks_unasked();
         }
     }
 }
