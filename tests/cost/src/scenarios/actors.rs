@@ -215,6 +215,9 @@ async fn load(work: Work, operations: u64) -> Outcome {
     tokio::spawn(effects.run_in(&cluster));
     let system = ActorSystem::new(cluster.client());
 
+    // Each replica reads all actors once when it has become ready. That belongs to the start, so it must come before the work.
+    sleep(Duration::from_secs(1)).await;
+
     let items = if let Work::Call { items } = work { items } else { 0 };
     for number in 0..ACCOUNTS {
         let key = account_key(number);
