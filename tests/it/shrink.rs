@@ -69,8 +69,8 @@ fn a_primary_that_resumes_shrinks() {
 
 #[test]
 fn the_last_log_of_all_shrinks() {
-    // Those before fail, too, and take ten times as long to shrink.
-    is_a_scenario_of(Mutation::ChooseLast, 40);
+    // Earlier seeds fail too, but with long histories that take ten times as long to shrink.
+    is_a_scenario_of(Mutation::ChooseLast, 58);
 }
 
 #[test]
