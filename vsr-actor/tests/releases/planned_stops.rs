@@ -106,12 +106,14 @@ impl Transport for Network {
     }
 }
 
+/// When each call began, and when it ended with success.
+type Calls = Arc<Mutex<Vec<(Instant, Option<Instant>)>>>;
+
 /// A group in which each ready replica gets a call every 20 ms.
 struct BusyGroup {
     network: Network,
     disks: Vec<Disk>,
-    /// When each call began, and when it ended with success.
-    calls: Arc<Mutex<Vec<(Instant, Option<Instant>)>>>,
+    calls: Calls,
     callers: tokio::task::JoinSet<()>,
 }
 
@@ -207,7 +209,7 @@ impl BusyGroup {
     }
 }
 
-async fn call_forever(network: Network, calls: Arc<Mutex<Vec<(Instant, Option<Instant>)>>>) {
+async fn call_forever(network: Network, calls: Calls) {
     loop {
         for (replica, system) in network.0.lock().unwrap().values() {
             if !replica.status().is_ready() {
