@@ -138,13 +138,13 @@ fn survives_in(limit_mib: u64, products: u64) {
 }
 
 #[test]
-#[ignore = "needs root and ten minutes: run .ci/release memory"]
+#[ignore = "needs root and twenty minutes: run .ci/release memory"]
 fn servers_live_in_512_mib() {
     survives_in(512, 200_000);
 }
 
 #[test]
-#[ignore = "needs root and ten minutes: run .ci/release memory"]
+#[ignore = "needs root and twenty minutes: run .ci/release memory"]
 fn servers_with_ten_times_the_data_live_in_2_gib() {
     survives_in(2048, 2_000_000);
 }
