@@ -515,7 +515,8 @@ fn simulate(
         let short = short.and_then(|lines| {
             vsr_test::scenario::picture(&title, &lines.join("\n"), switches).ok()
         });
-        written(html, &short.unwrap_or_else(|| picture(failure.seed, options).1));
+        // The run has failed, whether or not its picture can be written.
+        _ = written(html, &short.unwrap_or_else(|| picture(failure.seed, options).1));
     }
     ExitCode::FAILURE
 }

@@ -20,50 +20,61 @@ macro_rules! number {
 
 number!(
     /// The position of an operation in the log. The first operation is 1, and 0 means none.
-    OpNumber(u64), "op"
+    OpNumber(u64),
+    "op"
 );
 number!(
     /// The position of a request in its session. The first request is 1.
-    RequestNumber(u64), "#"
+    RequestNumber(u64),
+    "#"
 );
 number!(
     /// The number of a membership. A group starts in epoch 0, and each reconfiguration begins a new epoch.
-    EpochNumber(u64), "e"
+    EpochNumber(u64),
+    "e"
 );
 number!(
     /// The id of a replica, independent of its address. Another machine may take over the id, but its storage
     /// then has a new [`Incarnation`] (rule R11).
-    ReplicaId(u32), "R"
+    ReplicaId(u32),
+    "R"
 );
 number!(
     /// The id of a cluster. Groups in one cluster may share a transport. Replicas drop messages from other
     /// clusters.
-    ClusterId(u64), "cluster-"
+    ClusterId(u64),
+    "cluster-"
 );
 number!(
     /// The id of a group, that is, of one replicated state machine in a cluster.
-    GroupId(u64), "group-"
+    GroupId(u64),
+    "group-"
 );
 number!(
     /// The random id of a replica's storage, drawn when the storage is first used. It distinguishes a wiped
     /// replica from the original.
-    Incarnation(u64), "i"
+    Incarnation(u64),
+    "i"
 );
 number!(
     /// A random id that a client draws for each new session.
-    ClientId(u128), "c"
+    ClientId(u128),
+    "c"
 );
 number!(
     /// A random number that matches responses to their request.
-    Nonce(u64), "n"
+    Nonce(u64),
+    "n"
 );
 number!(
     /// The id of a read at one replica. The host assigns it, and must not reuse it.
-    ReadId(u64), "read-"
+    ReadId(u64),
+    "read-"
 );
 number!(
     /// The hash of an entry. It includes the parent's hash, so it covers the whole log up to that entry.
-    Hash(u128), "h"
+    Hash(u128),
+    "h"
 );
 
 /// The number of a view, the period during which one replica is primary.

@@ -90,9 +90,9 @@ pub enum StopReason {
     },
     /// Another replica is configured with different replicated limits (rule P10).
     #[error(
-        "{peer} was configured with {}, this replica with {}: make them equal",
-        unlike(theirs, ours),
-        unlike(ours, theirs)
+        "{peer} was configured with {there}, this replica with {here}: make them equal",
+        there = unlike(theirs, ours),
+        here = unlike(ours, theirs)
     )]
     LimitsDiffer {
         /// The other replica.
@@ -171,9 +171,9 @@ pub enum StartError {
     /// The configured replicated limits differ from the stored ones. This is never returned, because the
     /// stored limits take precedence.
     #[error(
-        "the group was formed with {}, but {} is configured: these limits cannot change, so configure the original values again",
-        unlike(stored, configured),
-        unlike(configured, stored)
+        "the group was formed with {original}, but {changed} is configured: these limits cannot change, so configure the original values again",
+        original = unlike(stored, configured),
+        changed = unlike(configured, stored)
     )]
     OtherLimits {
         /// The stored limits.

@@ -18,7 +18,6 @@ use vsr_server::{
 };
 
 /// Parses the arguments of this process, runs the command, and returns the exit code.
-#[must_use]
 pub fn run() -> ExitCode {
     let server = app::server().command("dev", dev).command("serve", serve);
     server.command("demo", demo).command("maelstrom", node).run()

@@ -18,12 +18,12 @@ use axum::{
     },
 };
 use serde_json::{Value, json};
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use vsr_actor::actors::{ActorSystem, Position, Watched};
 
-type Sender = mpsc::Sender<Result<Event, Infallible>>;
+type Sender = mpsc::Sender<Result<Event, !>>;
 
 pub(crate) async fn stream(
     State(system): State<ActorSystem>,

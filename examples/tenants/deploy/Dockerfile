@@ -1,5 +1,5 @@
 # From the root of the repository: `docker build -f examples/tenants/deploy/Dockerfile -t tenants .`
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \

@@ -51,7 +51,6 @@ pub struct Arguments {
 
 impl Arguments {
     /// Runs the search and prints the result.
-    #[must_use]
     pub fn run(self) -> ExitCode {
         let mutations = self
             .mutate

@@ -19,6 +19,9 @@ mod replica_network;
 mod waiting;
 pub mod web;
 
+// Cargo.toml lists these only for their features, which cargo would report as unused.
+use {syn as _, tower_http as _};
+
 pub use directory::Directory;
 pub use disk::{Disk, Fault};
 pub use message_pack::message_pack;

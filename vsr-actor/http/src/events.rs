@@ -19,7 +19,6 @@ use futures_util::{Stream, StreamExt, stream};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
-    convert::Infallible,
     panic::{AssertUnwindSafe, catch_unwind},
     time::{Duration, SystemTime},
 };
@@ -147,7 +146,7 @@ async fn start_of(call: &Call, given: Option<Position>) -> Result<Position, Prob
 }
 
 fn respond(events: impl Stream<Item = Event> + Send + 'static) -> Response {
-    let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(KeepAlive::default());
+    let events = Sse::new(events.map(Ok::<_, !>)).keep_alive(KeepAlive::default());
     // Without the header, nginx holds the events back until its buffer is full.
     ([("x-accel-buffering", "no")], events).into_response()
 }

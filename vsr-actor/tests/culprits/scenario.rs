@@ -11,7 +11,6 @@ use futures_util::future::join_all;
 use std::{
     cell::RefCell,
     collections::BTreeMap,
-    convert::Infallible,
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
@@ -83,7 +82,7 @@ impl Scenario<'_> {
         Ok(())
     }
 
-    async fn keep_busy(&self) -> Infallible {
+    async fn keep_busy(&self) -> ! {
         loop {
             self.deposit(&self.bystander, BUSY).await.expect("a bystander's call succeeds");
             sleep(POLL_INTERVAL).await;
@@ -164,7 +163,7 @@ impl Scenario<'_> {
     }
 
     /// Repeats a faulty read as a polling user would, because a client gives it up when its replica ends.
-    async fn poll(&self, key: &str) -> Infallible {
+    async fn poll(&self, key: &str) -> ! {
         let culprit = self.caller.with_deadline(10 * TIMEOUT).actor::<Account>(key);
 
         loop {

@@ -66,7 +66,7 @@ impl Group for InProcess {
     }
 
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {
-        let text = |error: ClusterError| format!("ERR {}", &error);
+        let text = |error: ClusterError| format!("ERR {error}");
         if let Order::Join(id) = order {
             return self.0.join(ReplicaId(orders::replica_id(id)?)).await.map_err(text);
         }

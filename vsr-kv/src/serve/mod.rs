@@ -42,8 +42,8 @@ impl Serve {
         let mut kit = options.clone().into_kit();
         // A wrong address must fail before the directory is touched. If the start may wait for other
         // replicas, the port stays closed meanwhile, so that clients go elsewhere.
-        let early = Some(listen(&options.redis).await?)
-            .filter(|_| kit.join.is_empty() && !kit.auto_replace);
+        let listener = listen(&options.redis).await?;
+        let early = (kit.join.is_empty() && !kit.auto_replace).then_some(listener);
         let connections_max = share_descriptors(options.settings.connections_max, &mut kit);
         let settings = Settings { connections_max, ..options.settings.clone() };
         let meter = Meter::default();

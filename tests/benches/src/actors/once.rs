@@ -16,10 +16,7 @@ use crate::{
     child,
     group::{Figures, said, seconds},
 };
-use std::{
-    convert::Infallible,
-    time::{Duration, Instant, SystemTime},
-};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::{runtime::Runtime, task::JoinSet};
 use vsr_actor::{
     Handle,
@@ -330,7 +327,7 @@ async fn load<M: WithTotals>(
 }
 
 /// Counts the checkpoints or snapshots that a replica completes, until it is dropped.
-async fn count_checkpoints<M: WithTotals>(replica: &Handle<M>, count: &mut u32) -> Infallible {
+async fn count_checkpoints<M: WithTotals>(replica: &Handle<M>, count: &mut u32) -> ! {
     let mut latest = replica.status().protocol.snapshot;
     loop {
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -17,7 +17,6 @@ pub struct Options {
 }
 
 /// Measures and prints the figures. `allocations` returns this process's allocation count, if it has one.
-#[must_use]
 pub fn run(options: &Options, allocations: Option<fn() -> u64>) -> ExitCode {
     match measure(options, allocations)
         .and_then(|it| serde_json::to_string(&it).map_err(|it| it.to_string()))

@@ -111,7 +111,8 @@ impl fmt::Display for Members {
 /// Looks a key up in a map, which RESP2 sends as an array of keys and values.
 fn field<'a>(map: &'a Reply, key: &str) -> Option<&'a Reply> {
     let Reply::Array(items) = map else { return None };
-    items.chunks_exact(2).find(|pair| pair[0] == Reply::Bulk(key.into())).map(|pair| &pair[1])
+    let (pairs, _) = items.as_chunks();
+    pairs.iter().find(|[name, _]| *name == Reply::Bulk(key.into())).map(|[_, value]| value)
 }
 
 /// Commands that were sent on a connection of their own. Dropping this value closes the connection.

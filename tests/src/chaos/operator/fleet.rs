@@ -94,12 +94,12 @@ impl Fleet {
     pub(super) fn new(program: &Path, root: &Path, size: usize) -> io::Result<Self> {
         fs::create_dir_all(root)?;
         let ports = Ports::reserve(3 * (size + SPARE_SITES) + 1)?;
-        let site = |it: &[SocketAddr]| Site { peer: it[0], redis: it[1], admin: it[2] };
+        let site = |&[peer, redis, admin]: &[SocketAddr; 3]| Site { peer, redis, admin };
         Ok(Self {
             root: root.to_owned(),
             program: path::absolute(program)?,
             nodes: Vec::new(),
-            sites: ports.addresses[1..].chunks_exact(3).map(site).collect(),
+            sites: ports.addresses[1..].as_chunks().0.iter().map(site).collect(),
             private: ports.addresses[0],
             journal: File::create(root.join("operator.log"))?,
             _ports: ports,

@@ -194,7 +194,8 @@ impl Operator {
         self.fleet.kill(member).await?;
         let data = self.fleet.name(member);
         let mut arguments = vec!["force", "--yes", "--data", &data];
-        let peers = self.fleet[member].flags.chunks_exact(2).filter(|flag| flag[0] == "--peer");
+        let (flags, _) = self.fleet[member].flags.as_chunks();
+        let peers = flags.iter().filter(|[name, _]| name == "--peer");
         arguments.extend(peers.flatten().map(String::as_str));
         if let (true, output) = self.fleet.offline(&arguments).await? {
             return Err(format!(

@@ -134,7 +134,7 @@ impl Model {
                 action => {
                     // The actor layer notices a restore only at its next operation.
                     return self.on_disturbance(
-                        Some(action).filter(|_| !last.is_ignored),
+                        (!last.is_ignored).then_some(action),
                         last,
                         settings,
                     );

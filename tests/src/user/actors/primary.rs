@@ -105,7 +105,7 @@ impl Executor for Primary {
                 None
             }
             Some((action, is_ignored)) => {
-                self.status.disturb(Some(action).filter(|_| !is_ignored));
+                self.status.disturb((!is_ignored).then_some(action));
                 None
             }
         };

@@ -23,7 +23,7 @@ pub(super) struct Cursors {
 impl Cursors {
     /// Counts an announced reader as begun. Returns `false` if none was announced.
     pub(super) fn begin_expected(&self) -> bool {
-        self.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
+        self.expected.try_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
     }
 
     /// Removes the cursor that is closest to `offset` and has not passed it.

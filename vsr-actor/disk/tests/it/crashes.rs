@@ -61,7 +61,7 @@ fn write_forever(engine: &LsmEngine) {
         scope.spawn(|| {
             commits.into_iter().for_each(|()| _ = engine.compact(&Expired::default()).unwrap())
         });
-        for number in last_number(engine) + 1.. {
+        for number in last_number(engine) + 1..u32::MAX {
             HISTORY.commit(engine, number).unwrap();
             println!("committed {number}");
             committed.send(()).unwrap();

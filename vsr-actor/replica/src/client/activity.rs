@@ -102,7 +102,7 @@ impl Unanswered {
     pub(crate) fn remove(&self, count: usize) {
         let _ = self
             .0
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(it.saturating_sub(count)));
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(it.saturating_sub(count)));
     }
 
     pub(crate) fn is_zero(&self) -> bool {

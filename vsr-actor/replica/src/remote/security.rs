@@ -133,21 +133,17 @@ impl ClientSecurity {
 
     /// Reloads changed certificate files until it is dropped, and reports each new reason why they are
     /// unusable.
-    pub(super) async fn keep_renewed(
-        &self,
-        is_port: bool,
-        report: impl Fn(String),
-    ) -> std::convert::Infallible {
+    pub(super) async fn keep_renewed(&self, is_port: bool, report: impl Fn(String)) -> ! {
         #[cfg(feature = "tls")]
         if let Some(tls) = self.tls.as_ref().filter(|tls| tls.certificate().is_some()) {
             let holder = if is_port { Holder::ClientPort } else { Holder::Client };
             let interval = std::time::Duration::from_secs(1);
-            tls.keep_reloading(holder, interval, move |it| {
-                it.new_reason.into_iter().for_each(&report)
+            tls.keep_reloading(holder, interval, move |reload| {
+                reload.new_reason.into_iter().for_each(&report)
             })
             .await;
-            return pending().await;
         }
+        #[cfg(not(feature = "tls"))]
         let _ = (is_port, report);
         pending().await
     }

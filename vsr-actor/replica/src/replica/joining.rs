@@ -410,9 +410,8 @@ impl JoiningReplica {
 
         // Clients choose the encoding by the version, so they must have it before the task first runs.
         let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
-        endpoint.announce_version(
-            Some(core.status().version).filter(|_| !joins || core.membership().is_some()),
-        );
+        let knows_version = !joins || core.membership().is_some();
+        endpoint.announce_version(knows_version.then(|| core.status().version));
         if user.machine.of_type.can_log_results {
             endpoint.announce_guard(&guard);
         }

@@ -2,7 +2,7 @@
 
 use super::Location;
 use crate::replica::BoxFuture;
-use std::{convert::Infallible, io, thread, time::Duration};
+use std::{io, thread, time::Duration};
 use tokio::{runtime, sync::oneshot};
 use vsr_actor::{
     Config,
@@ -33,7 +33,7 @@ impl ArchiveOptions {
 #[derive(Debug)]
 pub(crate) struct WriterThread {
     /// Closed when the writer has ended.
-    ended: oneshot::Receiver<Infallible>,
+    ended: oneshot::Receiver<!>,
 }
 
 impl WriterThread {

@@ -32,7 +32,6 @@ impl EmbeddedError {
     }
 
     /// Returns the [exit code](ServeError::exit_code) that tells a service manager whether a restart may help.
-    #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         self.reason.exit_code()
     }

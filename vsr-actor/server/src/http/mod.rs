@@ -21,7 +21,7 @@ use hyper::{
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use std::{convert::Infallible, fmt, io, net::IpAddr, pin::Pin, sync::Arc, time::Duration};
+use std::{fmt, io, net::IpAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -168,7 +168,7 @@ async fn connection(
 async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, caller: Caller) {
     let answer = service_fn(|request| {
         let answering = (site.0)(request, caller.clone());
-        async move { Ok::<_, Infallible>(answering.await) }
+        async move { Ok::<_, !>(answering.await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -115,7 +115,6 @@ pub fn runtime(threads: NonZeroUsize) -> io::Result<Runtime> {
 
 /// Prints an error to standard error, and returns its exit code: 2 for invalid settings, that of a
 /// [`ServeError`] or an [`EmbeddedError`], and otherwise 1.
-#[must_use]
 pub fn fail(program: &Program, error: &(dyn Error + 'static)) -> ExitCode {
     explain(program, error).into()
 }

@@ -104,7 +104,6 @@ impl ServeError {
     /// It is 2 for invalid settings, [`NEEDS_A_PERSON`] if a restart does not help, and 0 if the replica was
     /// removed from its group or stopped by the application. All other errors give 1, and a supervisor may
     /// retry them.
-    #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code())
     }

@@ -2,7 +2,7 @@
 
 use super::{Process, ServeError};
 use crate::replica::AnyReplica;
-use std::{convert::Infallible, io, net::SocketAddr, thread, time::Duration};
+use std::{io, net::SocketAddr, thread, time::Duration};
 use tokio::{
     runtime::Runtime,
     sync::{mpsc, oneshot},
@@ -27,7 +27,7 @@ pub(crate) struct Started {
 pub(crate) struct Hosted {
     started: oneshot::Receiver<Started>,
     /// Closed by dropping it.
-    stop: Option<oneshot::Sender<Infallible>>,
+    stop: Option<oneshot::Sender<!>>,
     /// It is closed once the replica has released its ports and its directory.
     ended: mpsc::Receiver<Result<(), ServeError>>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Hosted {
 /// The replica's end of a [`Hosted`].
 pub(crate) struct Host {
     started: oneshot::Sender<Started>,
-    stop: oneshot::Receiver<Infallible>,
+    stop: oneshot::Receiver<!>,
     ended: mpsc::Sender<Result<(), ServeError>>,
 }
 

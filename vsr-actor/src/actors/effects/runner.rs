@@ -23,7 +23,6 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -210,7 +209,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 impl Jobs {
     /// Fills the places that become free. A busy replica answers a read only between two batches of calls, and those would
     /// otherwise request more effects than the runner can start.
-    async fn keep_busy(&mut self, mut last: Option<Reading>, version: u32) -> Infallible {
+    async fn keep_busy(&mut self, mut last: Option<Reading>, version: u32) -> ! {
         while let Some(report) = self.tasks.join_next().await {
             self.take_reports(Some(report));
             last.take_if(|reading| !reading.still_holds());

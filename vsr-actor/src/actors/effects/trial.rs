@@ -5,7 +5,7 @@ use crate::{
     Handle,
     actors::{handler::type_list::ActorTypes, machine::Actors},
 };
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 use vsr_replica::internal::HandleInternals;
 
 /// The pause after a replica has refused the read that declares the types.
@@ -26,7 +26,7 @@ impl Effects {
     pub(super) async fn declare_late<T: ActorTypes, const VERSION: u32>(
         self,
         replica: &Handle<Actors<T, VERSION>>,
-    ) -> Infallible {
+    ) -> ! {
         let declare = move |actors: &Actors<T, VERSION>| self.__declare_to(actors);
         let is_on_trial = || {
             let (binary, active) = replica.versions();

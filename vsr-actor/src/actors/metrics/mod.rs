@@ -17,7 +17,6 @@ use crate::Handle;
 use gauges::{ActorGauges, Backlog};
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -60,7 +59,7 @@ impl Sample {
 pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     replica: &Handle<Actors<T, VERSION>>,
     names: Vec<&'static str>,
-) -> Infallible {
+) -> ! {
     let mut types = Vec::new();
     for_each::<T>(|actor_type| types.push(actor_type.name));
 

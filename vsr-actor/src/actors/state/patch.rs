@@ -77,17 +77,16 @@ pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bo
 /// Maps each aligned block of a record to the offset of its first occurrence.
 fn index_blocks(record: &[u8]) -> HashMap<&[u8], usize> {
     let offsets = (0..record.len()).step_by(BLOCK);
-    record.chunks_exact(BLOCK).zip(offsets).rev().collect()
+    let (blocks, _) = record.as_chunks::<BLOCK>();
+    blocks.iter().map(|block| block.as_slice()).zip(offsets).rev().collect()
 }
 
 /// Returns the length of the common prefix.
 fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
     const STRIDE: usize = 128;
-    let strides = one
-        .chunks_exact(STRIDE)
-        .zip(other.chunks_exact(STRIDE))
-        .take_while(|(a, b)| a == b)
-        .count();
+    let (ones, _) = one.as_chunks::<STRIDE>();
+    let (others, _) = other.as_chunks::<STRIDE>();
+    let strides = ones.iter().zip(others).take_while(|(one, other)| one == other).count();
 
     let start = strides * STRIDE;
     start + one[start..].iter().zip(&other[start..]).take_while(|(a, b)| a == b).count()

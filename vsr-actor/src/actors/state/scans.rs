@@ -12,7 +12,7 @@ use crate::{
     encoding::on_disk::Reading,
 };
 use smol_str::SmolStr;
-use std::{convert::Infallible, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 use vsr_disk::{Bytes, Change, Changes, ReadError, RecordTotals, merge};
 
 /// An event that a scan has found.
@@ -347,7 +347,7 @@ impl State {
             (after < *last).then_some((&layer.events, *last))
         });
         let (events, last) = frozen.unwrap_or((&self.events, head));
-        let Ok::<_, Infallible>(batch) = events.read(after, &filter, last, head);
+        let Ok::<_, !>(batch) = events.read(after, &filter, last, head);
         Reading::Now(Some(batch))
     }
 

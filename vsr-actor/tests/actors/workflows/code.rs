@@ -98,7 +98,8 @@ fn other_values_match_the_journal_but_another_type_or_a_kept_sleep_does_not() {
     let code = |amount: u64, keeps: bool| {
         move |_, cx: Cx| async move {
             cx.call::<Counter>("sum", amount).await?;
-            let _kept = Some(cx.sleep(DAY * amount as u32)).filter(|_| keeps);
+            let sleep = cx.sleep(DAY * amount as u32);
+            let _kept = keeps.then_some(sleep);
             cx.signal(DAY).await?;
             done()
         }

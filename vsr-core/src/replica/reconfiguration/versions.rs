@@ -362,7 +362,7 @@ impl Replica {
         let is_silent = self.now.monotonic >= primary.listening_since.after(timeout);
         let heeds_holds = !is_new && !self.mutated(Mutation::IgnoreHold);
         let held = self.config.holds_version && heeds_holds;
-        let mut common = Some(self.config.version).filter(|_| !held)?;
+        let mut common = (!held).then_some(self.config.version)?;
 
         for place in self.others() {
             let id = self.id_of(place);

@@ -280,7 +280,7 @@ impl Replica {
 
         let NewState { start_op, commit, normal, part, .. } = body;
         if !completes {
-            self.note_view(Some(start_op).filter(|_| normal), commit);
+            self.note_view(normal.then_some(start_op), commit);
         }
 
         match (part, purpose) {

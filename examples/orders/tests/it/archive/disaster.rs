@@ -105,7 +105,7 @@ fn kill_under_load(group: &mut Group<'_>, load_time: Duration) -> (Accepted, Ins
 }
 
 async fn keep_ordering(system: ActorSystem, customer: u32, accepted: Arc<Mutex<Accepted>>) {
-    for number in 0.. {
+    for number in 0..u64::MAX {
         let key = format!("{customer}-{number}");
         if system.workflow::<Order>(&key).start(of("pen", 1)).await.is_ok() {
             accepted.lock().unwrap().push((key, Instant::now()));

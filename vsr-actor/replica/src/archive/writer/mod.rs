@@ -294,7 +294,7 @@ impl Rounds {
         }
     }
 
-    async fn repeat(&mut self) -> std::convert::Infallible {
+    async fn repeat(&mut self) -> ! {
         let watch = self.writer.watch();
         let mut pause = INTERVAL_MIN;
         loop {

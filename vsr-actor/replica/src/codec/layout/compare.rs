@@ -203,8 +203,8 @@ impl Node {
 
     /// Returns how many of the names are aliases, if that is known.
     fn aliases(&self) -> Option<usize> {
-        Some(self.names.len().checked_sub(self.len())?)
-            .filter(|_| !self.names.is_empty() && self.has_exact_len())
+        let aliases = self.names.len().checked_sub(self.len())?;
+        (!self.names.is_empty() && self.has_exact_len()).then_some(aliases)
     }
 
     fn has_exact_len(&self) -> bool {

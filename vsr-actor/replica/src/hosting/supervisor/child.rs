@@ -8,7 +8,6 @@ use crate::{
 };
 use futures_core::Stream;
 use std::{
-    convert::Infallible,
     fmt,
     future::pending,
     pin::Pin,
@@ -168,12 +167,12 @@ impl<M: StateMachine> ChildPublisher<M> {
     }
 
     /// Passes each change of the replica's endpoint on to the clients.
-    pub(super) async fn follow(&self, replica: &Handle<M>) -> Infallible {
+    pub(super) async fn follow(&self, replica: &Handle<M>) -> ! {
         let mut original = replica.local_client().endpoints.clone();
         loop {
             self.copy_endpoint(replica);
             if original.changed().await.is_err() {
-                return pending().await;
+                pending::<()>().await;
             }
         }
     }

@@ -1,4 +1,8 @@
 //! Restarts failed replicas one for one, with exponential backoff and a restart limit.
+#![expect(
+    clippy::result_large_err,
+    reason = "the fields of `SupervisorError` are public, so they cannot move into a box"
+)]
 
 mod child;
 mod config;

@@ -25,7 +25,6 @@ use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::type_name,
     collections::BTreeMap,
-    convert::Infallible,
     sync::atomic::{AtomicBool, Ordering},
 };
 use tokio::{select, sync::mpsc, time::Instant};
@@ -214,7 +213,7 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
         self.queries().insert(id, SentQuery { job, sent_at: Instant::now(), is_suspect: false });
     }
 
-    async fn receive(&self, reader: &mut Reader) -> Result<Infallible, CloseReason> {
+    async fn receive(&self, reader: &mut Reader) -> Result<!, CloseReason> {
         let kept_bytes = self.welcome.session_reply_bytes_max as usize;
         // The size of the largest recent reply.
         let mut reply_bytes = kept_bytes / FIRST_IN_FLIGHT;

@@ -23,7 +23,7 @@ use crate::{
     util::tasks::Work,
 };
 use bytes::Bytes;
-use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::{select, sync::mpsc, time::timeout};
 use vsr_core::{Origin, Refusal, Request, RequestNumber, SessionId, TraceContext};
 
@@ -162,7 +162,7 @@ impl<R: Send + 'static> Input<R> {
         &mut self,
         reader: &mut Reader,
         version: impl Fn() -> u32,
-    ) -> Result<Infallible, CloseReason> {
+    ) -> Result<!, CloseReason> {
         let frame_bytes_max = self.operation_bytes_max.saturating_add(HEADER_BYTES_MAX);
         let mut frames = Vec::new();
         loop {

@@ -120,10 +120,8 @@ impl Port {
     fn count(&self, address: &str) -> Result<Counted, CloseReason> {
         let max = self.config.connections_max;
         let one_more = |open| (open < max).then_some(open + 1);
-        let before = self
-            .open
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
-            .map_err(|_| {
+        let before =
+            self.open.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).map_err(|_| {
                 let reason =
                     format!("the port has {max} connections already: raise `connections_max`");
                 // The operator must learn of it, but the client should keep trying.

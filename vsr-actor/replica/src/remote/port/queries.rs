@@ -115,7 +115,7 @@ impl QueryBudget {
     pub(super) fn take(&self, bytes: usize) -> Option<Share> {
         let bytes = bytes.max(Self::QUERY_BYTES_MIN);
         let add = |used| (used < Self::BYTES_MAX).then_some(used + bytes);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(Share(self.0.clone(), bytes))
     }
 }

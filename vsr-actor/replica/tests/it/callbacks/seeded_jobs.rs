@@ -73,7 +73,7 @@ async fn play(seed: u64) -> World {
 
     let client = cluster.client();
     let add_jobs = async {
-        for job in 0.. {
+        for job in 0..u64::MAX {
             _ = world.add(&client, job).await;
             sleep(60 * MILLISECOND).await;
         }

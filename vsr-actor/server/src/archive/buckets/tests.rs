@@ -20,7 +20,7 @@ use object_store::{
     client::HttpRequestBody,
 };
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, time::timeout};
 use vsr_actor::archive::{ArchiveError, Cause, PAGE_OBJECTS, Store};
 use vsr_test_support::{Directory, free_ports};
@@ -30,7 +30,7 @@ const PROVIDERS: [Provider; 3] = [S3, Google, Azure];
 /// It is also valid Base64.
 const SECRET: &str = "hunter22";
 
-type Answer = Response<BoxBody<Bytes, Infallible>>;
+type Answer = Response<BoxBody<Bytes, !>>;
 type Query = BTreeMap<String, String>;
 
 struct Server {
@@ -49,7 +49,7 @@ impl Server {
             let query = request.uri().query().unwrap_or_default();
             let query = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
             seen.lock().push(request);
-            std::future::ready(Ok::<_, Infallible>(answer(query)))
+            std::future::ready(Ok::<_, !>(answer(query)))
         });
 
         tokio::spawn(async move {

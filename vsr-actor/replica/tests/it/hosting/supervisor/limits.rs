@@ -38,7 +38,7 @@ impl Workshop {
         self.asked.lock().expect("no panic in here").push(Instant::now());
         let left = self
             .failures
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         match left {
             Ok(left) if left % 2 == 1 => Err(StorageError::new("no such disk").into()),
             Ok(_) => panic!("out of tools"),

@@ -28,7 +28,7 @@ impl StateMachine for Mined {
     fn handle_commit(&mut self, _commit: &Commit, add: u64) -> u64 {
         let mine = |mines: u32| mines.checked_sub(1);
         let hit = add == UNLUCKY
-            && self.mines.fetch_update(Ordering::SeqCst, Ordering::SeqCst, mine).is_ok();
+            && self.mines.try_update(Ordering::SeqCst, Ordering::SeqCst, mine).is_ok();
         assert!(!hit, "a mine");
         self.sum += add;
         self.sum
@@ -146,7 +146,7 @@ async fn a_clusters_factory_that_panics_is_an_error_of_the_start_and_may_be_trie
         let broken = broken.clone();
         move || {
             let failures = |left: u32| left.checked_sub(1);
-            let fails = broken.fetch_update(Ordering::SeqCst, Ordering::SeqCst, failures).is_ok();
+            let fails = broken.try_update(Ordering::SeqCst, Ordering::SeqCst, failures).is_ok();
             assert!(!fails, "no material");
             Mined::default()
         }
