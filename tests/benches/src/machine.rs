@@ -89,6 +89,7 @@ fn look_at_the_clock() -> f64 {
 
 fn round_trip() -> f64 {
     let word = AtomicU32::new(0);
+    #[expect(clippy::missing_spin_loop, reason = "a pause would be measured as a part of the trip")]
     let wait_for = |value| while word.load(Ordering::Acquire) != value {};
     thread::scope(|scope| {
         scope.spawn(|| {

@@ -207,7 +207,7 @@ fn replay(seed: u64) -> String {
         env::var("CARGO_PKG_NAME").map_or(String::new(), |package| format!(" -p {package}"));
     let command = match directory {
         // The test harness names each thread after its test.
-        Some("deps") => {
+        _ if is_test_program(&name) => {
             let current = thread::current();
             let test = current.name().filter(|name| *name != "main");
             let test = test.map_or(String::new(), |test| format!(" {test} -- --exact"));
@@ -217,6 +217,12 @@ fn replay(seed: u64) -> String {
         _ => format!("cargo run{package}"),
     };
     format!("{SEED_VARIABLE}={seed} {command}")
+}
+
+/// Cargo ends a test program's name with a hash. Its directory depends on the layout of the build.
+fn is_test_program(name: &str) -> bool {
+    let Some((_, hash)) = name.rsplit_once('-') else { return false };
+    hash.len() == 16 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
 fn setting() -> String {
