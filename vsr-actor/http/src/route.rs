@@ -259,8 +259,9 @@ impl Route {
     }
 
     fn access(&self, mut headers: HeaderMap, values: &Values) -> Result<Access, Problem> {
+        // From bytes, because `http` takes only ASCII from a string.
         if let Some(token) = values.get(ACCESS_TOKEN)
-            && let Ok(header) = HeaderValue::try_from(format!("Bearer {token}"))
+            && let Ok(header) = HeaderValue::try_from(format!("Bearer {token}").into_bytes())
         {
             headers.entry(AUTHORIZATION).or_insert(header);
         }

@@ -278,7 +278,8 @@ async fn send_guarded(
     let host = HeaderValue::try_from(address).map_err(|_| refused("the address is invalid"))?;
     request.headers_mut().insert(HOST, host);
     if let Some(secret) = secret.filter(|_| is_private) {
-        let bearer = HeaderValue::try_from(format!("Bearer {secret}"));
+        // From bytes, because `http` takes only ASCII from a string.
+        let bearer = HeaderValue::try_from(format!("Bearer {secret}").into_bytes());
         let bearer = bearer.map_err(|_| refused("the password or token contains a line break"))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
     }

@@ -202,6 +202,24 @@ async fn any_key_is_called_read_and_found_page_by_page() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_token_in_the_url_reaches_the_application_also_if_it_is_not_ascii() {
+    let site = Site::start().await;
+    let authorize = |access: Access| {
+        let header = access.headers.get("authorization");
+        let is_known = header.is_some_and(|header| header == "Bearer zoë");
+        ready(if is_known { Ok("zoë".into()) } else { Err(Problem::forbidden("unknown")) })
+    };
+    let gateway = Gateway::new("test").events::<Wallet>();
+    let router = gateway.router(ActorSystem::new(site.cluster.client()), authorize);
+
+    for (token, status) in [("zo%C3%AB", 200), ("zoe", 403)] {
+        let request = Request::get(format!("/wallet/all-events?access_token={token}"));
+        let response = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+        assert_eq!(response.status(), status, "{token}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idempotency_key_belongs_to_its_caller_and_resolves_an_unknown_outcome() {
     let site = Site::start().await;
     let add = async |token, key, cents| {
