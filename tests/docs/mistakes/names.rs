@@ -1,4 +1,4 @@
-//! Structs whose names are taken. `.ci/mistakes` looks for the text after each `//~` in the errors of that line.
+//! Structs that hide the prelude. `.ci/mistakes` looks for the text after each `//~` in the errors of that line.
 use vsr_server::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -6,15 +6,6 @@ struct Door;
 
 #[actor(name = "door")]
 impl Door {
-    #[message] fn open(&mut self) {}
     #[query] fn result(&self) -> u64 { 0 } //~ add `struct = ResultCall` to its mark
     #[query(struct = Option)] fn option(&self) -> u64 { 0 }
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Window;
-
-#[actor(name = "window")] //~ conflicting implementations
-impl Window {
-    #[message] fn open(&mut self) {} //~ add `struct = OtherName` to its mark
 }

@@ -146,9 +146,10 @@ impl Block {
             _ => method.structure(&self.derive()),
         });
         let clashes = self.clashes();
-        let name_checks = self.methods.iter().flat_map(|method| {
-            [method.explain_taken_name(&self.own, &self.actors), method.warn_of_hiding()]
-        });
+        let name_checks = self
+            .methods
+            .iter()
+            .flat_map(|method| [method.explain_taken_name(), method.warn_of_hiding()]);
         quote!(#block #(#structures)* #clashes #(#name_checks)*)
     }
 

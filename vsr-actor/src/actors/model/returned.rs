@@ -78,14 +78,3 @@ pub trait AnyShape {
 }
 
 impl<T> AnyShape for Shape<T> {}
-
-#[diagnostic::on_unimplemented(
-    message = "a method of `{Self}` already has a struct with this name",
-    label = "add `struct = OtherName` to its mark, or move `{Owner}` into a module of its own"
-)]
-pub trait SameOwner<Owner> {}
-
-#[diagnostic::do_not_recommend]
-impl<Owner> SameOwner<Owner> for Owner {}
-
-pub const fn same_owner<First: SameOwner<Owner>, Owner>() {}
