@@ -6,6 +6,7 @@ struct Door;
 
 #[actor(name = "door")]
 impl Door {
+    #[message] fn open(&mut self) {}
     #[query] fn result(&self) -> u64 { 0 } //~ add `struct = ResultCall` to its mark
     #[query(struct = Option)] fn option(&self) -> u64 { 0 }
 }
