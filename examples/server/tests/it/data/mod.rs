@@ -79,11 +79,19 @@ impl Books {
         }
     }
 
-    /// Waits until the first replica has committed this many further operations.
+    /// Waits until the first replica has committed this many further operations. It fails if the commits stop, but not
+    /// if they are slow, because an import sends one line at a time on a busy machine.
     fn await_operations(&self, count: u64) {
         let commit = || self.await_ready(0)["protocol"]["commit"].as_u64().unwrap();
-        let goal = commit() + count;
-        until(|| (commit() >= goal).then_some(()).ok_or(format!("{goal} is not committed")));
+        let mut reached = commit();
+        let goal = reached + count;
+
+        while reached < goal {
+            reached = until(|| {
+                let further = Some(commit()).filter(|commit| *commit > reached);
+                further.ok_or(format!("the commits have stopped at {reached}, before {goal}"))
+            });
+        }
     }
 
     /// Returns the lines of one type in a new export, sorted by their keys.
