@@ -2,6 +2,7 @@
 
 use crate::{
     Bank,
+    followed::Followed,
     table::{Group, Table},
 };
 use std::{collections::HashMap, fmt, pin::Pin, sync::Arc};
@@ -14,9 +15,10 @@ type Connecting = Pin<Box<dyn Future<Output = Result<RemoteClient<Bank>, Connect
 /// The table, and one client for each group. Clones share the clients.
 #[derive(Clone)]
 pub struct Groups {
-    table: Arc<Table>,
+    table: Followed<Table>,
     connect: Arc<dyn Fn(&Group) -> Connecting + Send + Sync>,
-    clients: Arc<Mutex<HashMap<String, Arc<ActorSystem>>>>,
+    /// By the addresses of the group, so a group whose addresses change gets a new client.
+    clients: Arc<Mutex<HashMap<Vec<String>, Arc<ActorSystem>>>>,
 }
 
 impl Groups {
@@ -25,19 +27,29 @@ impl Groups {
     where
         F: Future<Output = Result<RemoteClient<Bank>, ConnectError>> + Send + 'static,
     {
+        Self::following(Followed::fixed(table), connect)
+    }
+
+    pub(crate) fn following<F>(
+        table: Followed<Table>,
+        connect: impl Fn(&Group) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<RemoteClient<Bank>, ConnectError>> + Send + 'static,
+    {
         Self {
-            table: Arc::new(table),
+            table,
             connect: Arc::new(move |group| Box::pin(connect(group))),
             clients: Arc::default(),
         }
     }
 
-    pub(crate) fn all(&self) -> &[Group] {
-        self.table.groups()
+    pub(crate) fn table(&self) -> Arc<Table> {
+        self.table.current()
     }
 
     pub(crate) fn lists(&self, tenant: &str) -> bool {
-        self.table.group_of(tenant).is_some()
+        self.table().group_of(tenant).is_some()
     }
 
     /// Runs a method in the group of a tenant.
@@ -47,33 +59,40 @@ impl Groups {
         key: &str,
         method: M,
     ) -> Result<M::Reply, EffectError> {
+        let table = self.table();
         let missing = || format!("the tenant {tenant} is no longer in the table: add it again");
-        let group = self.table.group_of(tenant).ok_or_else(missing)?;
+        let group = table.group_of(tenant).ok_or_else(missing)?;
 
         let client = self.client_of(group).await?;
         let reply = client.actor::<M::Actor>(key).invoke(method).await;
 
         // A client never accepts a restored group, which looks like an outage until most of its replicas run.
         if let Err(ActorError::Request(_)) = reply {
-            self.clients.lock().await.retain(|_name, kept| !Arc::ptr_eq(kept, &client));
+            self.clients.lock().await.retain(|_addresses, kept| !Arc::ptr_eq(kept, &client));
         }
         reply.map_err(|error| format!("the group {} gave no answer: {error}", group.name).into())
     }
 
     pub(crate) async fn client_of(&self, group: &Group) -> Result<Arc<ActorSystem>, ConnectError> {
         let mut clients = self.clients.lock().await;
-        if let Some(client) = clients.get(&group.name) {
+        if let Some(client) = clients.get(&group.clients) {
             return Ok(client.clone());
         }
 
+        // The clients of earlier tables would otherwise keep their connections forever.
+        let table = self.table();
+        clients.retain(|addresses, _client| {
+            table.groups().iter().any(|listed| listed.clients == *addresses)
+        });
+
         let client = Arc::new(ActorSystem::remote((self.connect)(group).await?));
-        clients.insert(group.name.clone(), client.clone());
+        clients.insert(group.clients.clone(), client.clone());
         Ok(client)
     }
 }
 
 impl fmt::Debug for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Groups").field("table", &self.table).finish_non_exhaustive()
+        f.debug_struct("Groups").field("table", &self.table()).finish_non_exhaustive()
     }
 }

@@ -5,6 +5,7 @@
 pub mod account;
 pub mod credit;
 pub mod debit;
+mod followed;
 pub mod groups;
 pub mod reconcile;
 mod recorded;
@@ -12,6 +13,7 @@ pub mod refusal;
 mod router;
 mod settings;
 pub mod table;
+mod table_file;
 pub mod transfer;
 pub mod values;
 
@@ -30,7 +32,8 @@ pub type Bank = Actors<Types>;
 
 /// Returns the program, whose command `serve` runs a replica, and whose command `route` runs the router.
 pub fn server() -> Server<Bank> {
-    let effects = |_program: &Program, settings: Settings| Ok(Bank::workflows(settings.groups()?));
+    let effects =
+        |_program: &Program, settings: Settings| Ok(Bank::workflows(settings.followed_groups()?));
 
     Server::with_effects_from("tenants", effects)
         .about("A bank with one group for each set of tenants")

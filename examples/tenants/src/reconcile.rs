@@ -51,7 +51,7 @@ pub(crate) fn command(program: &Program, flags: Flags) -> ExitCode {
     };
 
     process::run(program, Level::WARN, async move {
-        let left = reconcile(&flags.settings.groups()?, &flags.group, repeat).await?;
+        let left = reconcile(&flags.settings.fixed_groups()?, &flags.group, repeat).await?;
         if !left.is_empty() {
             return Err(format!("the books do not add up yet:\n{}", left.join("\n")).into());
         }
@@ -67,7 +67,9 @@ pub async fn reconcile(
     name: &str,
     repeat: Repeat,
 ) -> Result<Vec<String>, Box<dyn Error>> {
-    let (own, others): (Vec<_>, Vec<_>) = groups.all().iter().partition(|group| group.name == name);
+    let table = groups.table();
+    let (own, others): (Vec<_>, Vec<_>) =
+        table.groups().iter().partition(|group| group.name == name);
     let own =
         own.first().ok_or_else(|| format!("the table has no group {name}: check the name"))?;
 

@@ -1,6 +1,12 @@
 //! The flags that `serve` and `reconcile` need to reach the other groups.
 
-use crate::{Bank, groups::Groups, table::Table};
+use crate::{
+    Bank,
+    followed::{self, Followed},
+    groups::Groups,
+    table::Table,
+    table_file::TableFile,
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -10,7 +16,8 @@ use vsr_server::{prelude::*, settings::Layer};
 #[derive(clap::Args, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Settings {
-    /// The TOML file that lists the groups and their tenants. It is read at the start.
+    /// The TOML file that lists the groups and their tenants. A server follows its changes, but
+    /// reconcile keeps the table that it starts with.
     #[arg(long, value_name = "FILE")]
     table: Option<PathBuf>,
 
@@ -29,15 +36,29 @@ impl Layer for Settings {
 }
 
 impl Settings {
-    pub(crate) fn groups(self) -> Result<Groups, String> {
-        let path = self.table.ok_or("--table is missing: name the file that lists the groups")?;
-        let table = Table::read(&path)?;
+    /// Returns groups that follow the table's file.
+    pub(crate) fn followed_groups(self) -> Result<Groups, String> {
+        let table = followed::follow(self.table_file()?)?;
+        self.groups(table)
+    }
 
+    /// Returns groups that keep the present table.
+    pub(crate) fn fixed_groups(self) -> Result<Groups, String> {
+        let table = followed::load(&self.table_file()?)?;
+        self.groups(Followed::fixed(table))
+    }
+
+    fn table_file(&self) -> Result<TableFile, &'static str> {
+        let missing = "--table is missing: name the file that lists the groups";
+        self.table.clone().map(TableFile::new).ok_or(missing)
+    }
+
+    fn groups(self, table: Followed<Table>) -> Result<Groups, String> {
         // Without it, every transfer would be debited, and then wait for a credit that is never let in.
         let missing = "--groups-secret-file is missing: name the secret of the client ports";
         let security = read_secret(&self.groups_secret_file.ok_or(missing)?)?;
 
-        Ok(Groups::new(table, move |group| {
+        Ok(Groups::following(table, move |group| {
             RemoteClient::<Bank>::builder().lazy().connect(group.clients.clone(), security.clone())
         }))
     }

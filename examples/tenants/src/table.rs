@@ -5,7 +5,7 @@
 use crate::values::{NAME_RULE, is_name};
 use axum::http::uri::Authority;
 use serde::Deserialize;
-use std::{collections::HashMap, fs, path::Path, str::FromStr};
+use std::{collections::HashMap, str::FromStr};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,6 +21,7 @@ pub struct Group {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
+    #[serde(default)]
     group: Vec<Group>,
 }
 
@@ -32,12 +33,6 @@ pub struct Table {
 }
 
 impl Table {
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let invalid = |reason| format!("cannot use the --table {}: {reason}", path.display());
-        let text = fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
-        text.parse().map_err(invalid)
-    }
-
     pub(crate) fn groups(&self) -> &[Group] {
         &self.groups
     }
@@ -79,6 +74,9 @@ impl FromStr for Table {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let file: File = toml::from_str(text).map_err(|error| error.to_string())?;
+        if file.group.is_empty() {
+            return Err("it has no group: add a [[group]]".into());
+        }
 
         let mut table = Self::default();
         for group in file.group {

@@ -1,6 +1,7 @@
 //! Passes one request on, and never repeats it or tries another group.
 
 use crate::{
+    followed::Followed,
     table::{Group, Table},
     values::tenant_of,
 };
@@ -15,7 +16,12 @@ use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
-use std::{collections::HashMap, error::Error, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    error::Error,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::{sync::Semaphore, time::timeout};
 use tokio_rustls::rustls::ClientConfig;
 use vsr_actor::ErrorChain;
@@ -38,10 +44,10 @@ const RESPONSE_HEADERS: &[&str] =
     &["allow", "content-type", "position", "retry-after", "www-authenticate"];
 
 pub(super) struct Forwarder {
-    table: Table,
+    table: Followed<Table>,
     client: Client<HttpsConnector<HttpConnector>, Body>,
-    /// By the name of the group.
-    permits: HashMap<String, Permits>,
+    /// By the name of the group. They outlive each table, because requests in flight hold them.
+    permits: Mutex<HashMap<String, Arc<Permits>>>,
 }
 
 struct Permits {
@@ -69,19 +75,20 @@ pub(super) async fn forward(
     State(forwarder): State<Arc<Forwarder>>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let group = forwarder.group_for(request.uri())?;
+    let table = forwarder.table.current();
+    let group = group_for(&table, request.uri())?;
     let request = addressed_to(group, request).await?;
 
     let busy = |_full| unavailable("too many requests wait for the tenant's group");
-    let permits = forwarder.permits[&group.name].for_request(request.uri());
-    let _permit = permits.try_acquire().map_err(busy)?;
+    let permits = forwarder.permits_of(group);
+    let _permit = permits.for_request(request.uri()).try_acquire().map_err(busy)?;
 
     let response = timeout(GATEWAY_TIMEOUT, forwarder.exchange(group, request)).await;
     response.map_err(|elapsed| outcome_unknown(group, &elapsed))?
 }
 
 impl Forwarder {
-    pub(super) fn new(table: Table, tls: ClientConfig) -> Self {
+    pub(super) fn new(table: Followed<Table>, tls: ClientConfig) -> Self {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
@@ -93,22 +100,12 @@ impl Forwarder {
             .pool_idle_timeout(GATEWAY_TIMEOUT)
             .build(connector.enable_http1().wrap_connector(tcp));
 
-        let permits_of = |group: &Group| (group.name.clone(), Permits::new());
-        Self { permits: table.groups().iter().map(permits_of).collect(), table, client }
+        Self { table, client, permits: Mutex::default() }
     }
 
-    /// Decodes the key as the gateway does, so that both see the same tenant.
-    fn group_for(&self, uri: &Uri) -> Result<&Group, Problem> {
-        let keys: Vec<_> = parameters(uri).filter(|(name, _value)| name == "key").collect();
-        let [(_name, key)] = keys.as_slice() else {
-            return Err(bad_request("give the URL exactly one key, as in ?key=TENANT/NAME"));
-        };
-
-        self.table.group_of(tenant_of(key)).ok_or_else(|| {
-            let message =
-                "the key's tenant is not in the router's table: check its name, or add it";
-            Problem::new(StatusCode::NOT_FOUND, "unknown-tenant", message)
-        })
+    fn permits_of(&self, group: &Group) -> Arc<Permits> {
+        let mut permits = self.permits.lock().expect("nothing panics with this lock");
+        permits.entry(group.name.clone()).or_insert_with(|| Arc::new(Permits::new())).clone()
     }
 
     async fn exchange(&self, group: &Group, request: Request) -> Result<Response, Problem> {
@@ -129,6 +126,19 @@ impl Forwarder {
         *response.headers_mut() = only(RESPONSE_HEADERS, &head.headers);
         Ok(response)
     }
+}
+
+/// Decodes the key as the gateway does, so that both see the same tenant.
+fn group_for<'a>(table: &'a Table, uri: &Uri) -> Result<&'a Group, Problem> {
+    let keys: Vec<_> = parameters(uri).filter(|(name, _value)| name == "key").collect();
+    let [(_name, key)] = keys.as_slice() else {
+        return Err(bad_request("give the URL exactly one key, as in ?key=TENANT/NAME"));
+    };
+
+    table.group_of(tenant_of(key)).ok_or_else(|| {
+        let message = "the key's tenant is not in the router's table: check its name, or add it";
+        Problem::new(StatusCode::NOT_FOUND, "unknown-tenant", message)
+    })
 }
 
 /// The host comes from the table alone. The path, the query and the headers keep their bytes.

@@ -5,11 +5,11 @@
 mod forward;
 mod tls;
 
-use crate::table::Table;
+use crate::{followed::follow, table::Table, table_file::TableFile};
 use axum::{Router, routing::get, serve::Listener};
 use forward::Forwarder;
 use std::{error::Error, fmt::Debug, net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc};
-use tls::TlsListener;
+use tls::{CertificateFiles, TlsListener};
 use tokio::net::TcpListener;
 use vsr_server::{
     Program,
@@ -19,7 +19,7 @@ use vsr_server::{
 /// Passes each HTTP request to the group that owns its tenant.
 #[derive(clap::Args)]
 pub(crate) struct Flags {
-    /// The TOML file that lists the groups and their tenants. It is read at the start.
+    /// The TOML file that lists the groups and their tenants. The router follows its changes.
     #[arg(long, value_name = "FILE")]
     table: PathBuf,
 
@@ -27,7 +27,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8000")]
     listen: SocketAddr,
 
-    /// The router's certificate in PEM. It is read at the start.
+    /// The router's certificate in PEM. The router follows its changes, and those of --tls-key.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
 
@@ -35,7 +35,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
 
-    /// The CAs that have signed the certificates of the gateways.
+    /// The CAs that have signed the certificates of the gateways. It is read at the start.
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
 }
@@ -45,23 +45,36 @@ pub(crate) fn command(program: &Program, flags: Flags) -> ExitCode {
 }
 
 async fn run(flags: Flags) -> Result<(), Box<dyn Error>> {
-    let table = Table::read(&flags.table)?;
-    let has_https = table.groups().iter().any(|group| group.gateway.starts_with("https:"));
-    if has_https && flags.cacert.is_none() {
-        return Err("the table has a gateway with https: name its CA with --cacert".into());
-    }
     if !flags.listen.ip().is_loopback() && flags.tls_cert.is_none() {
         return Err("requests carry tokens, so any --listen but localhost needs --tls-cert".into());
     }
 
-    let forwarder = Forwarder::new(table, tls::client(flags.cacert.as_deref())?);
+    let mut table = TableFile::new(flags.table);
+    if flags.cacert.is_none() {
+        table.check = refuse_https;
+    }
+
+    let forwarder = Forwarder::new(follow(table)?, tls::client(flags.cacert.as_deref())?);
+    let files = flags.tls_cert.zip(flags.tls_key).map(|(cert, key)| CertificateFiles { cert, key });
+    let acceptor = files.map(follow).transpose()?;
+
     let listener = TcpListener::bind(flags.listen).await.map_err(|error| {
         format!("cannot listen at {}, so choose another --listen: {error}", flags.listen)
     })?;
 
-    match flags.tls_cert.zip(flags.tls_key) {
-        Some((cert, key)) => serve(TlsListener::new(listener, &cert, &key)?, forwarder).await,
+    match acceptor {
+        Some(acceptor) => serve(TlsListener::new(listener, acceptor), forwarder).await,
         None => serve(listener, forwarder).await,
+    }
+}
+
+fn refuse_https(table: &Table) -> Result<(), String> {
+    match table.groups().iter().find(|group| group.gateway.starts_with("https:")) {
+        Some(group) => Err(format!(
+            "the group {} has a gateway with https: name its CA with --cacert, which needs a restart",
+            group.name
+        )),
+        None => Ok(()),
     }
 }
 

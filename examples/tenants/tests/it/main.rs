@@ -3,6 +3,9 @@
 mod archive;
 mod link;
 mod processes;
+mod programs;
+#[cfg(unix)]
+mod reloads;
 mod restores;
 mod saga;
 mod table;

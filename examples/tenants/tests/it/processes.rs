@@ -1,136 +1,21 @@
 //! Two groups of three processes, and the router in front of them.
 
-use ring::digest::{SHA256, digest};
+use crate::programs::{
+    BINARY, Router, Servers, entry, entry_at, forwarded, parse, request, response_to,
+};
 use serde_json::{Value, json};
-use std::{
-    fs,
-    io::{self, Read, Write},
-    net::{TcpListener, TcpStream},
-};
-use vsr_test_support::{
-    Directory, PATIENCE, Process, ProcessGroup, command, free_ports, get, http, until,
-};
-
-const BINARY: &str = env!("CARGO_BIN_EXE_tenants");
-const SECRET: &str = "a secret that all the groups of this test share";
-
-/// A group with one tenant, whose token is its name. The token `staff` may do anything.
-struct Servers {
-    processes: Vec<Process>,
-    group: ProcessGroup,
-    tenant: &'static str,
-}
-
-impl Servers {
-    fn new(tenant: &'static str) -> Self {
-        Self { processes: Vec::new(), group: ProcessGroup::new(3), tenant }
-    }
-
-    fn entry(&self, tenant: &str) -> String {
-        let clients: Vec<_> = self.group.ports.iter().map(|ports| ports.client_address()).collect();
-        entry(tenant, self.group.ports[0].http, &clients)
-    }
-
-    fn start(&mut self, table: &str) {
-        let tenant = self.tenant;
-        let tokens = grant("staff", "'*'", "")
-            + &grant(tenant, "'account/balance', 'transfer/*'", &format!("{tenant}/"));
-        for (name, text) in [("table.toml", table), ("tokens.toml", &tokens), ("secret", SECRET)] {
-            fs::write(self.group.directory.join(name), text).unwrap();
-        }
-        self.processes = (0..3).map(|id| self.spawn(id)).collect();
-    }
-
-    fn spawn(&self, id: usize) -> Process {
-        let line = format!(
-            "{} --http-listen 127.0.0.1:{} --http-tokens tokens.toml --table table.toml \
-             --client-secret-file secret --groups-secret-file secret",
-            self.group.serve_line(id),
-            self.group.ports[id].http
-        );
-        self.group.spawn(BINARY, &line)
-    }
-
-    fn admit(&self) {
-        self.group.await_ready(0);
-        let admin = self.group.ports[0].admin_address();
-        let line =
-            format!(r#"actors send tenant {} {{"Admit":{{}}}} --admin {admin}"#, self.tenant);
-        self.group.spawn(BINARY, &line).await_success();
-    }
-}
-
-fn entry(tenant: &str, gateway: u16, clients: &[String]) -> String {
-    let addresses = format!("gateway = 'http://127.0.0.1:{gateway}'\nclients = {clients:?}");
-    format!("[[group]]\nname = 'of-{tenant}'\n{addresses}\ntenants = ['{tenant}']\n")
-}
-
-fn grant(token: &str, routes: &str, prefix: &str) -> String {
-    let hash = digest(&SHA256, token.as_bytes());
-    let hash: String = hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    let scope = format!("routes = [{routes}]\nkey-prefixes = ['{prefix}']");
-    format!("[[token]]\nname = '{token}'\nsha256 = '{hash}'\n{scope}\n")
-}
-
-struct Router {
-    process: Process,
-    address: String,
-    _directory: Directory,
-}
-
-impl Router {
-    fn start(table: &str) -> Self {
-        let directory = Directory::default();
-        fs::write(directory.join("table.toml"), table).unwrap();
-
-        let address = format!("127.0.0.1:{}", free_ports(1));
-        let line = format!("route --table table.toml --listen {address}");
-        let process = Process::spawn(&mut command(BINARY, &line, &directory), &directory);
-        until(|| get(&address, "/healthz").map_err(|error| error.to_string()));
-        Self { process, address, _directory: directory }
-    }
-
-    fn send(&self, request: &str) -> (u16, Value) {
-        parse(&http(&self.address, request, None).unwrap())
-    }
-
-    /// Repeats a request with the same keys until it has a final answer, as a caller must.
-    fn call(&self, token: &str, line: &str, body: Value) -> (u16, Value) {
-        until(|| match self.send(&request(token, line, &body)) {
-            (202 | 503, answer) => Err(answer.to_string()),
-            answer => Ok(answer),
-        })
-    }
-
-    fn balance(&self, account: &str) -> Value {
-        self.call("staff", &format!("GET /account/balance?key={account}"), Value::Null).1
-    }
-}
-
-/// The request's line is also its idempotency key.
-fn request(token: &str, line: &str, body: &Value) -> String {
-    let body = if body.is_null() { String::new() } else { body.to_string() };
-    format!(
-        "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Bearer {token}\r\n\
-         Idempotency-Key: {line}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
-}
-
-fn parse(response: &str) -> (u16, Value) {
-    let (head, body) = response.split_once("\r\n\r\n").expect("the response has a head");
-    (head[9..12].parse().unwrap(), serde_json::from_str(body).expect(response))
-}
+use std::{fs, io::Write, net::TcpListener};
+use vsr_test_support::{Directory, Process, ProcessGroup, command, http, until};
 
 #[test]
 fn money_moves_between_two_groups_through_the_router() {
-    let mut east = Servers::new("acme");
-    let mut west = Servers::new("globex");
+    let mut east = Servers::new("acme", 3);
+    let mut west = Servers::new("globex", 3);
     let table = east.entry("acme") + &west.entry("globex");
     east.start(&table);
     west.start(&table);
-    east.admit();
-    west.admit();
+    east.admit("acme");
+    west.admit("globex");
 
     let mut router = Router::start(&table);
     open_accounts(&router);
@@ -212,10 +97,6 @@ fn transfers_through_an_outage(router: &Router, west: &mut Servers) {
 fn a_group_that_hangs_takes_only_its_own_share_of_the_router() {
     let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
     let healthy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let entry_at = |tenant, gateway: &TcpListener| {
-        let address = gateway.local_addr().unwrap();
-        entry(tenant, address.port(), &[address.to_string()])
-    };
     let router = Router::start(&(entry_at("acme", &healthy) + &entry_at("globex", &hanging)));
 
     let read = request("globex", "GET /account/balance?key=globex/bob", &Value::Null);
@@ -237,8 +118,7 @@ fn a_group_that_hangs_takes_only_its_own_share_of_the_router() {
 #[test]
 fn waits_for_transfers_leave_room_for_the_calls_of_their_group() {
     let gateway = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = gateway.local_addr().unwrap();
-    let router = Router::start(&entry("acme", address.port(), &[address.to_string()]));
+    let router = Router::start(&entry_at("acme", &gateway));
 
     let lines =
         ["POST /transfer/start?key=acme/ada/1&wait=25", "GET /transfer/result?key=acme/a/1"];
@@ -251,24 +131,6 @@ fn waits_for_transfers_leave_room_for_the_calls_of_their_group() {
     let (caller, mut gateway) = forwarded(&router, &read, &gateway);
     gateway.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n7").unwrap();
     assert_eq!(response_to(caller), (200, json!(7)));
-}
-
-/// Sends a request, and returns the caller's and the gateway's connection once it has arrived.
-fn forwarded(router: &Router, request: &str, gateway: &TcpListener) -> (TcpStream, TcpStream) {
-    let mut caller = TcpStream::connect(&router.address).unwrap();
-    caller.write_all(request.as_bytes()).unwrap();
-
-    gateway.set_nonblocking(true).unwrap();
-    let (mut accepted, _address) = until(|| gateway.accept().map_err(|error| error.to_string()));
-    accepted.set_nonblocking(false).unwrap();
-    accepted.set_read_timeout(Some(PATIENCE)).unwrap();
-    accepted.read_exact(&mut [0; 3]).unwrap();
-    (caller, accepted)
-}
-
-fn response_to(caller: TcpStream) -> (u16, Value) {
-    caller.set_read_timeout(Some(PATIENCE)).unwrap();
-    parse(&io::read_to_string(caller).unwrap())
 }
 
 #[test]
