@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. Scrape all replicas of a cluster in the same job; several clusters may share one.
-# If they have the same cluster id, give their targets different labels `namespace`, as a PodMonitor does.
+# If they have the same cluster id, give their targets different labels `namespace`. Each summary starts with that
+# label, or else with the job.
 # docs/runbooks.md has a runbook for each alert. alerts.test.yml tests every rule.
 groups:
   - name: vsr
@@ -21,7 +22,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: No replica of cluster {{ $labels.cluster }} in job {{ $labels.job }} can be scraped
+          summary: "{{ or $labels.namespace $labels.job }}: No replica of cluster {{ $labels.cluster }} can be scraped"
           description: All its processes are down, or Prometheus cannot reach their admin ports.
 
       - alert: VsrNoMetrics
@@ -37,7 +38,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} has no primary
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has no primary"
           description: Writes and most reads are blocked. A majority of the replicas must be up and able to reach each other.
 
       # Groups of one or two voters never tolerate a failure.
@@ -46,7 +47,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The next failure can stop group {{ $labels.group }}
+          summary: "{{ or $labels.namespace $labels.job }}: The next failure can stop group {{ $labels.group }}"
           description: A voter is down, or two voters cannot reach each other. The command `members list` and /status name them.
 
       # A group of three voters may keep one learner at another site.
@@ -55,7 +56,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Cluster {{ $labels.cluster }} has learners that were not promoted
+          summary: "{{ or $labels.namespace $labels.job }}: Cluster {{ $labels.cluster }} has learners that were not promoted"
           description: A learner does not vote, so the group survives fewer failures than it seems. Run `members promote`.
 
       # The primary's lag counts, because a backup replica learns of its writes only within 10 s. The second line is
@@ -78,7 +79,7 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: The archive of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
+          summary: "{{ or $labels.namespace $labels.job }}: The archive of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind"
           description: A disaster would lose the writes of that time. With archive-before-effects, effects and steps wait. The primary's log and /status give the cause.
 
       # The second part finds a replica without the setting, in a cluster that has an archive.
@@ -90,7 +91,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} cannot write the archive
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} cannot write the archive"
           description: Its log and /status give the cause, such as wrong credentials. If /status shows no archive, the replica lacks the setting.
 
       # The gauge is 0 before the first proof, which follows the first base.
@@ -101,14 +102,14 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: The archive of cluster {{ $labels.cluster }} has not been read back for two days
+          summary: "{{ or $labels.namespace $labels.job }}: The archive of cluster {{ $labels.cluster }} has not been read back for two days"
           description: A restore may fail, and nothing is pruned. Run `archive verify`, and read the primary's log.
 
       - alert: VsrArchiveDamaged
         expr: vsr_archive_damaged == 1
         labels: { severity: critical }
         annotations:
-          summary: Replica {{ $labels.replica }} has found a damaged or missing object in the archive
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} has found a damaged or missing object in the archive"
           description: Some moments cannot be restored. The command `archive verify` names the objects. Check that no lifecycle rule or script deletes them.
 
       # A restarted server has forgotten its last backup, so Prometheus remembers it.
@@ -125,7 +126,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Cluster {{ $labels.cluster }} has had neither a current archive nor a backup file for 26 hours
+          summary: "{{ or $labels.namespace $labels.job }}: Cluster {{ $labels.cluster }} has had neither a current archive nor a backup file for 26 hours"
           description: A disaster would lose everything since then. Set up or repair the archive, or read the output of the backup job.
 
       - alert: VsrWorkflowsFail
@@ -135,7 +136,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Most workflows of the type {{ $labels.workflow }} fail
+          summary: "{{ or $labels.namespace $labels.job }}: Most workflows of the type {{ $labels.workflow }} fail"
           description: The command `workflows list --status failed` names them, and `workflows show` has the error of each.
 
       - alert: VsrLinkMissing
@@ -143,7 +144,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: The link {{ $labels.link }} of group {{ $labels.group }} is missing
+          summary: "{{ or $labels.namespace $labels.job }}: The link {{ $labels.link }} of group {{ $labels.group }} is missing"
           description: Both replicas reach the primary, but not each other. Check their addresses with the command `members list`, and the firewall between them.
 
       - alert: VsrReplicaNotReady
@@ -151,7 +152,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} of group {{ $labels.group }} is not ready
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} of group {{ $labels.group }} is not ready"
           description: /readyz on its admin port gives the reason. The group may tolerate fewer failures until the replica is ready.
 
       # A stopped replica reports all its peers as down, so it is excluded.
@@ -160,7 +161,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.peer }} of group {{ $labels.group }} is unreachable
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.peer }} of group {{ $labels.group }} is unreachable"
           description: Its process, machine or network is down. If its disk is lost, replace the replica as described in docs/operations.md.
 
       - alert: VsrStorageWaitsForRoom
@@ -168,7 +169,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The storage of replica {{ $labels.replica }} of group {{ $labels.group }} is stalled
+          summary: "{{ or $labels.namespace $labels.job }}: The storage of replica {{ $labels.replica }} of group {{ $labels.group }} is stalled"
           description: It is out of disk space, memory or file descriptors. Free the resource, and the replica resumes automatically.
 
       - alert: VsrBackupBehind
@@ -176,28 +177,28 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Backup replica {{ $labels.peer }} of group {{ $labels.group }} is lagging behind the primary
+          summary: "{{ or $labels.namespace $labels.job }}: Backup replica {{ $labels.peer }} of group {{ $labels.group }} is lagging behind the primary"
           description: Its disk, CPU or network is slower than those of the other replicas. This alert is not about backup files.
 
       - alert: VsrCatchUpSlow
         expr: vsr_catch_up_bytes > vsr_catch_up_limit_bytes / 2
         labels: { severity: warning }
         annotations:
-          summary: A replica of group {{ $labels.group }} has used half of the log that {{ $labels.instance }} can keep for it
+          summary: "{{ or $labels.namespace $labels.job }}: A replica of group {{ $labels.group }} has used half of the log that {{ $labels.instance }} can keep for it"
           description: If it uses all, its transfer starts again. Reduce the writes until it has caught up.
 
       - alert: VsrCatchUpRestarted
         expr: increase(vsr_catch_ups_abandoned_total[30m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A replica of group {{ $labels.group }} cannot catch up with {{ $labels.instance }}
+          summary: "{{ or $labels.namespace $labels.job }}: A replica of group {{ $labels.group }} cannot catch up with {{ $labels.instance }}"
           description: Clients write faster than it receives data. Give it a faster link or disk, or reduce the writes until it has caught up.
 
       - alert: VsrUnsteady
         expr: sum by (job, namespace, cluster, group) (increase(vsr_view_changes_total[10m]) * on (job, namespace, instance) group_left (cluster) vsr:instance_cluster) > 15
         labels: { severity: warning }
         annotations:
-          summary: Group {{ $labels.group }} has frequent view changes
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has frequent view changes"
           description: Heartbeats arrive too late. Check for CPU saturation, slow disks and packet loss, or raise --heartbeat-timeout.
 
       # The gauge has the time of the last operation, which is never ahead of the group's time.
@@ -206,7 +207,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The time of group {{ $labels.group }} is {{ $value | humanizeDuration }} ahead
+          summary: "{{ or $labels.namespace $labels.job }}: The time of group {{ $labels.group }} is {{ $value | humanizeDuration }} ahead"
           description: Timers for a date fire early. Correct the clocks of the replicas, or that of Prometheus.
 
       # The operations in flight, divided by the rate of commits, are the time that one takes to commit, even if none
@@ -218,21 +219,21 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: Writes of group {{ $labels.group }} take more than a second to commit at replica {{ $labels.replica }}
+          summary: "{{ or $labels.namespace $labels.job }}: Writes of group {{ $labels.group }} take more than a second to commit at replica {{ $labels.replica }}"
           description: If the primary's own network or machine is slow, move its role with the command `members lead`.
 
       - alert: VsrStatesDiffer
         expr: increase(vsr_digests_differ_total[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: The state machines of group {{ $labels.group }} have diverged
+          summary: "{{ or $labels.namespace $labels.job }}: The state machines of group {{ $labels.group }} have diverged"
           description: The code is not deterministic, or the replicas run different versions of it. Do not restart them before you know which one is right.
 
       - alert: VsrLogsLost
         expr: increase(vsr_memory_losses_proven_total[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} has lost too many logs to continue
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has lost too many logs to continue"
           description: Force a survivor, or restore the archive or a backup, as described in docs/recovery.md.
 
       - alert: VsrReplicasRefuseEachOther
@@ -240,7 +241,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} and a peer refuse to connect ({{ $labels.reason }})
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} and a peer refuse to connect ({{ $labels.reason }})"
           description: The logs of both replicas name the setting that differs.
 
       - alert: VsrCertificateUnusable
@@ -248,7 +249,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} refuses its new peer certificate files
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} refuses its new peer certificate files"
           description: The current certificate stays in use until it expires. The replica's log gives the cause.
 
       # Lower the thresholds if your certificates are renewed later than 14 days before they expire.
@@ -256,14 +257,14 @@ groups:
         expr: vsr_transport_certificate_seconds_until_expiry < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The peer certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days
+          summary: "{{ or $labels.namespace $labels.job }}: The peer certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days"
           description: Renew it as described in docs/security.md. Remove a CA that is no longer used from the CA file.
 
       - alert: VsrCertificateExpiring
         expr: vsr_transport_certificate_seconds_until_expiry < 86400
         labels: { severity: critical }
         annotations:
-          summary: The peer certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
+          summary: "{{ or $labels.namespace $labels.job }}: The peer certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired"
           description: With an expired certificate, a replica cannot reconnect to its peers. Renew it as described in docs/security.md.
 
       # The same for the client port, the admin port and the gateway. Their metrics start with the binary's name,
@@ -277,7 +278,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} refuses the new certificate files of its client port, admin port or gateway
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} refuses the new certificate files of its client port, admin port or gateway"
           description: The current certificate stays in use until it expires. The replica's log gives the cause.
 
       - alert: VsrClientPortCertificateExpiresSoon
@@ -288,7 +289,7 @@ groups:
           ) < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days
+          summary: "{{ or $labels.namespace $labels.job }}: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days"
           description: Renew it as described in docs/security.md. Remove a CA that is no longer used from the CA file.
 
       - alert: VsrClientPortCertificateExpiring
@@ -299,7 +300,7 @@ groups:
           ) < 86400
         labels: { severity: critical }
         annotations:
-          summary: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
+          summary: "{{ or $labels.namespace $labels.job }}: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired"
           description: Clients reject an expired certificate. Renew it as described in docs/security.md.
 
       # Durable actors. Only the primary counts, because a replica that is cut off reports an old state.
@@ -308,7 +309,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Group {{ $labels.group }} has {{ $value }} dead letters
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has {{ $value }} dead letters"
           description: Messages to actors have failed. The command `dead-letters list` shows why. Retry or discard them.
 
       - alert: VsrDeliveriesPaused
@@ -316,7 +317,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} holds back queued messages and timers
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} holds back queued messages and timers"
           description: Its primary runs with --hold-deliveries, or it has more than dead_letters_max dead letters. Restart without the flag, retry or discard the dead letters, or raise the limit with the command `actors limits`.
 
       - alert: VsrEffectsFailed
@@ -324,7 +325,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Group {{ $labels.group }} has {{ $value }} failed effects
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has {{ $value }} failed effects"
           description: They were given up. The command `effects list` shows why. Retry or discard them.
 
       - alert: VsrEffectOld
@@ -332,7 +333,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: An effect {{ $labels.effect }} of group {{ $labels.group }} has had no result for {{ $value | humanizeDuration }}
+          summary: "{{ or $labels.namespace $labels.job }}: An effect {{ $labels.effect }} of group {{ $labels.group }} has had no result for {{ $value | humanizeDuration }}"
           description: Its receiver may be down or too slow, or the type is held. The command `effects list --failing` shows the errors. If only the primary cannot reach the receiver, run `members lead`.
 
       - alert: VsrActorLimitNear
@@ -340,7 +341,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} uses {{ $value | humanizePercentage }} of {{ $labels.limit }}
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} uses {{ $value | humanizePercentage }} of {{ $labels.limit }}"
           description: At the limit, calls are refused or messages wait. Remove the cause, or raise the limit with the command `actors limits`.
 
       - alert: VsrEventSpaceNear
@@ -348,14 +349,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The events of group {{ $labels.group }} use {{ $value | humanizePercentage }} of event_disk_bytes_max
+          summary: "{{ or $labels.namespace $labels.job }}: The events of group {{ $labels.group }} use {{ $value | humanizePercentage }} of event_disk_bytes_max"
           description: At the limit, events are dropped before their retention ends. Raise it, or lower event_retention, with the command `actors limits`.
 
       - alert: VsrActorRecordsDamaged
         expr: vsr_actor_records_damaged == 1
         labels: { severity: critical }
         annotations:
-          summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has damaged actors on its disk
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} of group {{ $labels.group }} has damaged actors on its disk"
           description: No call has needed them yet, but this replica can give no backup and repair no other. Check the disk, and replace the replica's storage.
 
       - alert: VsrVolumeFilling
@@ -363,14 +364,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is filling up
+          summary: "{{ or $labels.namespace $labels.job }}: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is filling up"
           description: Enlarge it, shorten the retentions, or delete actors. Once no majority has its reserve, new work is refused.
 
       - alert: VsrVolumeNearlyFull
         expr: vsr_actor_volume_free_bytes < vsr_actor_volume_reserve_bytes
         labels: { severity: critical }
         annotations:
-          summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is below its reserve
+          summary: "{{ or $labels.namespace $labels.job }}: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is below its reserve"
           description: Unless a reachable majority has room, new work is refused. Enlarge the volume, or delete actors.
 
       - alert: VsrErasureOverdue
@@ -378,7 +379,7 @@ groups:
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has not finished an erasure for a day
+          summary: "{{ or $labels.namespace $labels.job }}: Replica {{ $labels.replica }} of group {{ $labels.group }} has not finished an erasure for a day"
           description: Its files may still have deleted actors. Look for errors of the disk in its log, and for a backup that does not end.
 
       - alert: VsrGatewayTokensStale
@@ -386,7 +387,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The gateway of replica {{ $labels.replica }} cannot use its token file
+          summary: "{{ or $labels.namespace $labels.job }}: The gateway of replica {{ $labels.replica }} cannot use its token file"
           description: The earlier tokens stay valid, also those that were to be revoked. The log says what is wrong with the file.
 
       - alert: VsrWorkflowsStuck
@@ -394,7 +395,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} need an operator"
+          summary: "{{ or $labels.namespace $labels.job }}: {{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} need an operator"
           description: A saga asks a question, code no longer matches its journal, or an undo action has failed. The command `workflows attention` lists them, and `workflows show` has a question's step, input, key and answers.
 
       - alert: VsrWorkflowLoss
@@ -402,7 +403,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} have met a bug, left a signal unread, or may have left work half done"
+          summary: "{{ or $labels.namespace $labels.job }}: {{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} have met a bug, left a signal unread, or may have left work half done"
           description: The command `workflows attention` lists them with their reasons. Compare each with its receivers, and then run `workflows resolve`.
 
       - alert: VsrSagasHeld
@@ -410,7 +411,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} holds its sagas after a restore or a force
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} holds its sagas after a restore or a force"
           description: Run the command `recovery`, and take the steps that it lists.
 
       - alert: VsrCodePaused
@@ -418,7 +419,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} has paused code of the actor type {{ $labels.type }}
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} has paused code of the actor type {{ $labels.type }}"
           description: It has hung or crashed several times, and `actors list` names it. Deploy a fix, or remove the cause and run `actors resume`.
 
       - alert: VsrIndexFailed
@@ -426,7 +427,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: An index of group {{ $labels.group }} cannot be read
+          summary: "{{ or $labels.namespace $labels.job }}: An index of group {{ $labels.group }} cannot be read"
           description: Its code has failed for an actor. The command `actors indexes` shows the index, and `actors find` names the actor.
 
       - alert: VsrUnreadableValues
@@ -434,7 +435,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A replica of group {{ $labels.group }} cannot read a stored value
+          summary: "{{ or $labels.namespace $labels.job }}: A replica of group {{ $labels.group }} cannot read a stored value"
           description: Its messages fail, and no new version becomes active. The command `actors list` names it.
 
       - alert: VsrCodeSetAside
@@ -442,7 +443,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Code of group {{ $labels.group }} hangs or has ended processes
+          summary: "{{ or $labels.namespace $labels.job }}: Code of group {{ $labels.group }} hangs or has ended processes"
           description: The log names the actor. Deploy a fix, and retry what has failed.
 
       - alert: VsrEffectsStalled
@@ -450,7 +451,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A type of effect in group {{ $labels.group }} is full, and none ends
+          summary: "{{ or $labels.namespace $labels.job }}: A type of effect in group {{ $labels.group }} is full, and none ends"
           description: The log names the type. If its function calls an actor that requests the same type, raise effects_max.
 
       - alert: VsrEffectsHeld
@@ -458,5 +459,5 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} runs no effects
+          summary: "{{ or $labels.namespace $labels.job }}: Group {{ $labels.group }} runs no effects"
           description: After a restore or a force, run the command `recovery`. If an operator has held them, check `effects list`, then run `effects resume`.
