@@ -1,143 +1,145 @@
-"""Takes two groups and their router through transfers, backups and a restore. Run it with `check`."""
+"""Follows docs/scaling.md and the example's runbook under load. The scenarios build on each other."""
 
-import json
-import re
-import shlex
-import shutil
+import time
 import unittest
-from datetime import UTC, datetime
+from functools import partial
 
-from cluster import Pod, get, start_control_plane
-from sandbox import REPOSITORY, Container, Site, commands_under, make_network, run, until
-from services import Services
+from cluster import Cluster
+from load import Load
+from machines import Site, until
+from manual import Operator, blocks
+from outside import BUCKET, Prometheus, start_bucket
+from scenario import answer_questions, restore
 
-GROUPS = ["east", "west"]
-ROUTER = "https://router.router"
-PAGE = "scaling.md"
-RUNBOOK = "../examples/tenants/README.md"
+DEPLOY = "/examples/tenants/deploy"
+PAGE = "docs/scaling.md"
+RUNBOOK = "examples/tenants/README.md"
+MEASURED_SECONDS = 30
 
-
-def setUpModule() -> None:
-    make_network()
+NORTH = """
+[[group]]
+name = "north"
+gateway = "https://orders-api.north"
+clients = ["orders-0.orders.north:7500", "orders-1.orders.north:7500", "orders-2.orders.north:7500"]
+tenants = ["initech"]
+"""
 
 
 class Tenants(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = Cluster(self.enterContext(Site("Tenants")), ["tenants"])
+        control = self.cluster.control
+        control.copy_examples()
+        control.write(f"{DEPLOY}/bucket.env", start_bucket(control))
+        # Each node has the host's processors, which may be too few for three requests of a whole one.
+        control.replace_in("/examples/orders/deploy/kubernetes/servers.yaml", 'cpu: "1"', "cpu: 300m")
+
+        functions, install, first_transfer = blocks(PAGE, "Run it")
+        self.operator = Operator(control, DEPLOY, functions)
+        self.operator.edit("group/kustomization.yaml", "YOUR-BUCKET", BUCKET)
+        self.operator.run(install)
+
+        self.prometheus = Prometheus(self.cluster, f"{DEPLOY}/private/ca/ca.crt")
+        self.prometheus.admit()
+        self.await_tokens("east", "acme")
+        self.await_tokens("west", "globex")
+        until(lambda: '"cents":300' in self.operator.run(first_transfer, ROUTER="https://router.router"))
+
     def test_tenants(self) -> None:
-        with Site() as self.site:
-            self.image = self.site.make_image("tenants")
-            start_control_plane(self.site)
-            self.copy_files()
+        self.check_the_client_port()
+        self.measure("payments", "--within")
+        self.measure("transfers", "")
 
-            install, admit, transfer = commands_under(PAGE, "Run it")[:3]
-            self.site.shell(install)
-            self.start_pods()
-            self.shell(admit)
+        self.grow()
+        self.roll()
+        self.rewind_west()
 
-            for group in GROUPS:
-                run("kubectl", "-n", group, "create", "job", "backup", "--from=cronjob/orders-backup")
-                self.run_job(group, "backup")
+    def start_load(self, name: str, tenants: str, options: str = "") -> Load:
+        secrets = f"--ca {DEPLOY}/private/ca/ca.crt --tokens {DEPLOY}/private/tokens"
+        return Load(self.cluster.control, name, f"bank.py --gateways router.router {secrets} --tenants {tenants} {options}")
 
-            # West is rewound to when it had Bob's account, but none of his transfers.
-            self.call(transfer.split("\n\n")[0])
-            history = "kubectl -n west exec orders-0 -- tenants archive history account globex/bob --from /var/lib/orders-archive"
-            until(lambda: "cents" in self.shell(history))
-            moment = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-            self.call(transfer)
-            self.assertEqual(self.balances(), [700, 300])
-            self.transfer("globex/bob/1", "acme/ada", 100)
-            self.assertEqual(self.balances(), [800, 200])
-
-            self.rewind_west(moment)
-            self.assertEqual(self.balances(), [800, 0])
-            self.reconcile()
-            self.assertEqual(self.balances(), [800, 200])
-
-            # East must replace its client of the old west, and the Services must use their other pods.
-            self.kill_first_pods()
-            self.transfer("acme/ada/18", "globex/bob", 50)
-            self.assertEqual(self.balances(), [750, 250])
-
-    def copy_files(self) -> None:
-        """The overlays reach the order service's files by their relative path."""
-        self.site.files = self.site.directory / "examples/tenants/deploy"
-        shutil.copytree(self.site.directory / "deploy", self.site.directory / "examples/orders/deploy")
-        shutil.copytree(REPOSITORY / "examples/tenants/deploy", self.site.files, ignore=shutil.ignore_patterns("private"))
-
-    def start_pods(self) -> None:
-        self.services = Services(self.site.directory, [*GROUPS, "router"])
-        self.addCleanup(self.services.close)
-
-        pods = [pod for group in GROUPS for pod in self.servers(group, range(3))]
-        pods += [Pod(self.site, self.image, "app=router", "router", index) for index in range(2)]
-        self.start(pods)
-        for pod in pods:
-            pod.await_probe("readinessProbe")
-
-    def servers(self, group: str, numbers: range) -> list[Pod]:
-        return [Pod(self.site, self.image, f"statefulset.kubernetes.io/pod-name=orders-{number}", group) for number in numbers]
-
-    def start(self, pods: list[Pod]) -> None:
-        for pod in pods:
-            self.assertEqual(pod.spec["image"], "tenants:local")
-            self.site.start(self.services.attach(pod), pod.container.wrap(pod.command))
-        for pod in pods:
-            pod.await_probe("livenessProbe")
-
-    def run_job(self, group: str, name: str) -> str:
-        job = Pod(self.site, self.image, f"job-name={name}", group)
-        self.assertEqual(job.spec["image"], "tenants:local")
-        self.services.attach(job)
-        return job.container.run(*job.command)
-
-    def shell(self, script: str) -> str:
-        """`kubectl exec` needs a kubelet, so those commands enter the pod's sandbox instead."""
-
-        def enter(found: re.Match[str]) -> str:
-            return shlex.join(self.services.pods[f"{found[1]}-{found[2]}"].container.wrap([]))
-
-        return self.site.shell(re.sub(r"kubectl -n (\w+) exec (\S+) --", enter, script))
-
-    def call(self, script: str) -> str:
-        """Runs a script on a machine that can reach the Services."""
-        mounts = [(self.site.files, "/mnt", True), (self.services.hosts_file("router"), "/etc/hosts", True)]
-        caller = Container("other", self.image, 0, directory="/mnt", environment={"ROUTER": ROUTER}, mounts=mounts)
-        return caller.run("sh", "-ec", script)
-
-    def request(self, route: str, key: str, *flags: str) -> str:
-        token = (self.site.files / f"private/tokens/{key.split('/')[0]}.token").read_text().strip()
-        curl = ["curl", "-sSf", "--retry", "5", "--cacert", "private/ca/ca.crt", "--oauth2-bearer", token, *flags]
-        return self.call(shlex.join([*curl, f"{ROUTER}/{route}?key={key}"]))
-
-    def balances(self) -> list[int]:
-        return [json.loads(self.request("account/balance", key)) for key in ["acme/ada", "globex/bob"]]
-
-    def transfer(self, key: str, payee: str, cents: int) -> None:
-        body = {"to": payee, "cents": cents}
-        until(lambda: self.request("transfer/start", key, "--json", json.dumps(body)))
-        until(lambda: json.loads(self.request("transfer/result", key)) == body)
-
-    def rewind_west(self, moment: str) -> None:
-        *stop, start = commands_under(RUNBOOK, "Restore a group")[0].splitlines()
-        self.site.shell("\n".join(stop))
-        until(lambda: not get("pods", "-n", "west", "-l", "app=orders")["items"])
+    def await_tokens(self, group: str, tenant: str) -> None:
+        flags = f"-fsS --cacert private/ca/ca.crt --oauth2-bearer $(cat private/tokens/{tenant}.token)"
         for number in range(3):
-            self.site.kill(f"west-orders-{number}")
+            script = (
+                f"curl {flags} --connect-to ::orders-{number}.orders.{group}:8080 https://orders-api.{group}/account/balance?key={tenant}/a"
+            )
+            until(partial(self.operator.run, script))
 
-        self.site.shell(f"kubectl -n west set env statefulset orders TENANTS_RESTORE_UNTIL={moment}\n{start}")
-        pods = self.servers("west", range(3))
-        self.start(pods)
-        for pod in pods:
-            pod.await_probe("readinessProbe")
+    def check_the_client_port(self) -> None:
+        def state_from(namespace: str, pod: str) -> str:
+            script = "timeout 2 bash -c '</dev/tcp/orders-0.orders.west/7500' && echo open || echo closed"
+            return self.operator.run(f'kubectl -n {namespace} exec {pod} -- sh -c "{script}"').strip()
+
+        self.assertEqual([state_from("east", "orders-1"), state_from("router", "deployment/router")], ["open", "closed"])
+
+    def measure(self, name: str, options: str) -> None:
+        load = self.start_load(name, "acme,globex", f"--callers 64 --pause 0 {options}")
+        time.sleep(MEASURED_SECONDS)
+        load.finish()
+
+    def processes(self) -> set[str]:
+        pods = self.cluster.get("pods -A -l app")["items"]
+        return {pod["status"]["containerStatuses"][0]["containerID"] for pod in pods}
+
+    def grow(self) -> None:
+        """Adds a group with its tenant, and a tenant to an old group."""
+        load = self.start_load("growth", "acme,globex")
+        before = self.processes()
+        start, apply = blocks(PAGE, "Add a tenant or a group")
+
+        self.operator.run("cp -r east north")
+        with self.assertRaisesRegex(AssertionError, "does not match"):
+            self.operator.run(apply.replace("east west north router", "north"))
+        self.operator.edit("north/kustomization.yaml", "namespace: east", "namespace: north")
+        self.operator.edit("north/kustomization.yaml", "ID=1", "ID=3")
+        self.operator.run(f"{start}\nadmit east hooli\nadmit east hooli")
+        self.operator.edit("table/table.toml", '["acme"]', '["acme", "hooli"]')
+        self.operator.edit("table/table.toml", '["globex"]\n', f'["globex"]\n{NORTH}')
+        self.operator.run(apply)
+
+        logs = "for name in east west north router; do kubectl -n $name logs -l app --tail=-1; done"
+        until(lambda: self.cluster.control.shell(logs).count("the table has changed") == 11)
+        self.await_tokens("north", "initech")
+        self.await_tokens("east", "hooli")
+        newcomers = self.start_load("new_tenants", "acme,globex,hooli,initech")
+
+        self.assertEqual([each.finish()["refusals"] for each in [newcomers, load]], [{}, {}])
+        self.assertLessEqual(before, self.processes())
+
+    def roll(self) -> None:
+        load = self.start_load("tenants_roll", "acme,globex,initech")
+        self.operator.run("kubectl -n west rollout restart statefulset orders; $scripts/roll west")
+        self.operator.run("kubectl -n router rollout restart deployment router; kubectl -n router rollout status deployment router")
+        until(lambda: len(self.cluster.get("pods -n router")["items"]) == 2)
+        self.assertEqual(load.finish()["refusals"], {})
+
+    def rewind_west(self) -> None:
+        load = self.start_load("tenants_rewind", "acme,globex,initech")
+        moment = time.time()
+        load.await_progress(200)
+
+        steps = [self.for_west(block) for block in blocks("docs/kubernetes.md", "Restore")]
+        self.operator.run(f"kubectl config set-context --current --namespace west\n{steps[0]}")
+        self.prometheus.await_alerts("west", "VsrNoPrimary")
+        self.assertNotIn("VsrNoPrimary", self.prometheus.firing("east"))
+
+        restore(self.operator, steps, "tenants/west", moment)
+        self.reconcile()
+        load.finish()
+
+    def for_west(self, block: str) -> str:
+        """As the example's README says."""
+        return block.replace("-k .", "-k west").replace("kubernetes/", "$scripts/").replace("ORDERS_", "TENANTS_")
 
     def reconcile(self) -> None:
-        """Runs the repair twice, because an operator may have to."""
-        script = "".join(commands_under(RUNBOOK, "Reconcile"))
-        for _ in range(2):
-            until(lambda: self.shell(script))
-            self.assertIn('"cents":100', self.request("transfer/result", "globex/bob/1"))
+        end_the_hold, credits, debits, finish = blocks(RUNBOOK, "Reconcile")
+        self.operator.functions += end_the_hold.split("\n\n")[0]
+        self.operator.run(end_the_hold)
 
-    def kill_first_pods(self) -> None:
-        for number in range(3):
-            self.services.pods[f"west-orders-{number}"].await_probe("readinessProbe")
-        for host in ["west-orders-0", next(host for host in self.services.pods if host.startswith("router-"))]:
-            self.site.kill(host)
+        # No caller was told of a failure, so each transfer may continue.
+        answer_questions(lambda words: self.operator.run(f"restored workflows {words} --cacert secrets/ca.crt"), "transfer", "resume")
+
+        for step in [credits, debits]:
+            until(partial(self.operator.run, step), 600)
+        self.operator.run(finish)

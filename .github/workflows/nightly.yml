@@ -23,8 +23,10 @@ jobs:
         with:
           micromamba-binary-path: /tmp/micromamba
           init-shell: none
-      # The tests of full disks and power cuts mount loop devices.
-      - run: .ci/in-container .ci/release --privileged --volume /dev:/dev --volume /tmp/micromamba:/usr/local/bin/micromamba
+      # The tests of full disks and power cuts mount loop devices. The machines of the deployment are containers of the runner.
+      - run: >-
+          .ci/in-container .ci/release --privileged --volume /dev:/dev --volume /tmp/micromamba:/usr/local/bin/micromamba
+          --volume /var/run/docker.sock:/var/run/docker.sock --volume /usr/bin/docker:/usr/bin/docker
 
   advisories:
     runs-on: ubuntu-24.04
@@ -38,6 +40,7 @@ jobs:
           init-shell: none
       - run: .ci/dependencies advisories
 
+  # Unlike `.ci/release deploy`, this builds on the official images of Rust and Debian.
   compose:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -51,8 +54,9 @@ jobs:
       - run: docker compose up --build --wait
       - name: Ship an order while one server is down
         run: |
-          token=$(docker compose exec -T orders-0 cat secrets/staff.token)
-          docker compose exec -T orders-0 cat secrets/ca.crt >ca.crt
+          docker compose cp tokens:/etc/orders/secrets/ca.crt .
+          docker compose cp tokens:/etc/orders/secrets/staff.token .
+          token=$(cat staff.token)
           call() { curl --cacert ca.crt --fail --silent --show-error --retry 5 --oauth2-bearer "$token" "$@"; }
           call 'https://localhost:8081/product/add?key=pen' --json '{"count": 10, "cents": 250}' -H 'Idempotency-Key: 1'
           docker compose kill orders-0

@@ -1,10 +1,12 @@
-# Only for a disaster: see docs/deployment.md. Name the image, and the claim of the survivor.
+# The job of the script `force`, which fills in the words in capitals.
 apiVersion: batch/v1
 kind: Job
 metadata: { name: orders-force }
 spec:
   backoffLimit: 0
   template:
+    # The network policy lets this pod ask whether another replica still runs.
+    metadata: { labels: { app: orders-force } }
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -18,8 +20,9 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: force
-          image: orders:local
+          image: IMAGE
           args: [force, --data=/var/lib/orders/data, --peer-secret-file=secrets/peer.secret, --yes]
+          envFrom: [{ configMapRef: { name: SETTINGS } }] # the peers' addresses
           resources:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
@@ -32,4 +35,4 @@ spec:
             - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
       volumes:
         - { name: secrets, secret: { secretName: orders, defaultMode: 0440 } }
-        - { name: data, persistentVolumeClaim: { claimName: data-orders-0 } }
+        - { name: data, persistentVolumeClaim: { claimName: data-SURVIVOR } }

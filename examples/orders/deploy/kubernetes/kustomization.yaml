@@ -1,3 +1,2 @@
-resources: [settings.yaml, servers.yaml, backups.yaml]
-# Name the image that you have pushed, here and in force.yaml.
-images: [{ name: orders, newName: orders, newTag: local }]
+# The base for any service. An overlay, such as ../kustomization.yaml, adds the image and the settings.
+resources: [servers.yaml, network.yaml]

@@ -24,13 +24,6 @@ spec:
   maxUnavailable: 1
   selector: { matchLabels: { app: orders } }
 ---
-# Give this claim a storage class that all nodes can mount at once, and that does not fail together with their volumes.
-# With a bucket in ORDERS_ARCHIVE, remove it and its mount.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: { name: orders-archive }
-spec: { accessModes: [ReadWriteMany], resources: { requests: { storage: 100Gi } } }
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: orders }
@@ -54,15 +47,23 @@ spec:
         fsGroup: 10001 # a new volume belongs to root
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # A volume keeps its pod in one zone for good, so a pod waits rather than share a zone while another is unused.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector: { matchLabels: { app: orders } }
       affinity:
-        podAntiAffinity: # one replica per node; remove this to try it on a single node
+        podAntiAffinity: # one replica per node
           requiredDuringSchedulingIgnoredDuringExecution:
             - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: orders } } }
       containers:
         - name: orders
           image: orders:local
           args: [serve, --config=/usr/local/share/orders/server.toml, --id-from-hostname]
-          envFrom: [{ configMapRef: { name: orders } }]
+          envFrom:
+            - configMapRef: { name: orders } # the overlay's settings
+            - secretRef: { name: orders-archive, optional: true } # the bucket's credentials, for a pod without an identity
           env: # for commands in the pod
             - { name: VSR_ADMIN_TOKEN, valueFrom: { secretKeyRef: { name: orders, key: admin.token } } }
           ports: [{ name: gateway, containerPort: 8080 }, { name: admin, containerPort: 8400 }]
@@ -73,17 +74,21 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          # DNS can give two new pods each other's old addresses for a while. The group would then stop with its primary.
+          # So a new pod counts as up only once it has met the others that run. It is never restarted for that.
+          startupProbe:
+            exec: { command: [sh, -c, 'curl -fsSk https://localhost:8400/status | grep -q ''"missing_links": *\[\]'''] }
+            timeoutSeconds: 3
+            periodSeconds: 2
+            failureThreshold: 1000000
           livenessProbe: { httpGet: { scheme: HTTPS, path: /healthz, port: 8400 }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { scheme: HTTPS, path: /readyz, port: 8400 }, timeoutSeconds: 3, periodSeconds: 2 }
           # The gateway closes its port at SIGTERM, but the Service needs a moment to send callers elsewhere.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           volumeMounts:
             - { name: data, mountPath: /var/lib/orders }
-            - { name: archive, mountPath: /var/lib/orders-archive }
             - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
-      volumes:
-        - { name: archive, persistentVolumeClaim: { claimName: orders-archive } }
-        - { name: secrets, secret: { secretName: orders, defaultMode: 0440 } }
+      volumes: [{ name: secrets, secret: { secretName: orders, defaultMode: 0440 } }]
   volumeClaimTemplates:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 10Gi } } }

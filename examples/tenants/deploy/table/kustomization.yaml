@@ -1,2 +1,2 @@
-# The ConfigMap's name includes a hash, so a change of the table changes the template of each pod that reads it.
-configMapGenerator: [{ name: table, files: [table.toml] }]
+# The ConfigMap keeps its name, so a kubelet updates the file in the running pods, and none is replaced.
+configMapGenerator: [{ name: table, files: [table.toml], options: { disableNameSuffixHash: true } }]

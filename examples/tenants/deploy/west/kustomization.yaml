@@ -1,11 +1,4 @@
-# Edit this file, and keep it: it belongs to one group.
+# Edit this file, and keep it: it belongs to one group. Each group has its own namespace and cluster id.
 namespace: west
 resources: [../group]
-patches:
-  - patch: |
-      apiVersion: v1
-      kind: ConfigMap
-      metadata: { name: orders }
-      data:
-        # Each group has its own.
-        ORDERS_CLUSTER_ID: "2"
+configMapGenerator: [{ name: orders, behavior: merge, literals: [TENANTS_CLUSTER_ID=2] }]
