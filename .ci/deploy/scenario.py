@@ -31,13 +31,15 @@ def newest_line(listing: str) -> str:
     return str(lines[-1])
 
 
+def timestamp(moment: float) -> str:
+    return datetime.fromtimestamp(moment, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+
+
 def restore(operator: Operator, steps: list[str], archive: str, moment: float | None = None) -> None:
     """Takes the blocks of the manual's section, without the first, which empties the volumes, and the last."""
-    _empty, look, set_time, start, _finish = steps
+    _empty, look, start, _finish = steps
     line = newest_line(until(lambda: operator.run(look)))
-    if moment:
-        operator.run(set_time, UNTIL=datetime.fromtimestamp(moment, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"))
-    operator.run(start, FROM=f"s3://{BUCKET}/{archive}/{line}")
+    operator.run(start, FROM=f"s3://{BUCKET}/{archive}/{line}", UNTIL=timestamp(moment) if moment else "")
 
 
 def answer_questions(workflows: Callable[[str], str], name: str, choice: str) -> None:

@@ -6,16 +6,19 @@ import unittest
 from load import Load
 from machines import Site, until
 from manual import Operator, blocks
-from scenario import copy_released_files, newest_line
+from scenario import copy_released_files, newest_line, timestamp
 
 DEPLOY = "/examples/orders/deploy"
+FUNCTION = """orders() {
+    docker compose exec -T orders-0 sh -c 'VSR_ADMIN_TOKEN=$(cat secrets/admin.token) orders "$@" --cacert secrets/ca.crt' - "$@"
+}"""
 
 
 class Compose(unittest.TestCase):
     def setUp(self) -> None:
         self.machine = self.enterContext(Site(self._testMethodName)).add_machine("host")
         self.machine.copy_examples()
-        self.operator = Operator(self.machine, DEPLOY)
+        self.operator = Operator(self.machine, DEPLOY, FUNCTION)
 
         self.machine.shell("systemctl start docker")
         self.machine.receive("docker save vsr-check/orders", "docker load")
@@ -38,6 +41,8 @@ class Compose(unittest.TestCase):
         load.finish()
 
         self.restore(*restore)
+        self.rewind(*restore)
+        self.check_the_judge(load)
 
     def test_compose_moves_over(self) -> None:
         released = copy_released_files(self.machine)
@@ -65,17 +70,26 @@ class Compose(unittest.TestCase):
     def restore(self, stop: str, start: str) -> None:
         load = self.start_load("compose_restore")
         disaster = time.time()
-        self.operator.run(start, LINE=newest_line(self.operator.run(stop)))
-
-        exec_orders = "docker compose exec -T -e VSR_ADMIN_TOKEN=$(docker compose exec -T orders-0 cat secrets/admin.token) orders-0 orders"
-        function = f'orders() {{ {exec_orders} "$@" --cacert secrets/ca.crt; }}'
-        self.operator.run(f"{function}\n{blocks('docs/recovery.md', 'All disks are gone')[1]}")
+        self.operator.run(start, LINE=newest_line(self.operator.run(stop)), UNTIL="")
+        self.operator.run(blocks("docs/recovery.md", "All disks are gone")[1])
         load.finish(disaster)
 
-        # The judge must notice a second charge.
-        charge = """--json '{"order": "compose_restore.0", "cents": 250}' -H 'Idempotency-Key: again'"""
+    def rewind(self, stop: str, start: str) -> None:
+        load = self.start_load("compose_rewind")
+        moment = time.time()
+        load.await_progress()
+
+        # A later `up` in the same shell must not get half of the settings.
+        line = newest_line(self.operator.run(stop))
+        recover = blocks("docs/recovery.md", "A bad deploy or a deletion at 14:02")[1]
+        self.operator.run(f"{start}{recover}\ndocker compose up --wait", LINE=line, UNTIL=timestamp(moment))
+        load.finish(moment)
+
+    def check_the_judge(self, load: Load) -> None:
+        """It must notice a second charge."""
+        charge = """--json '{"order": "compose_lost_volume.0", "cents": 250}' -H 'Idempotency-Key: again'"""
         self.machine.shell(f"curl -sS {charge} {self.provider()}/charges")
-        with self.assertRaisesRegex(AssertionError, "books are wrong for compose_restore.0"):
+        with self.assertRaisesRegex(AssertionError, "books are wrong for compose_lost_volume.0"):
             load.judge()
 
     def provider(self) -> str:

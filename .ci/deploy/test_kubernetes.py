@@ -161,13 +161,16 @@ class Kubernetes(OnKubernetes):
         pod = self.primary()
         node = self.node_of(pod).name
         self.destroy_volumes([pod])
+        self.operator.run(f"kubectl wait pod {pod} --for=condition=Ready=false")
+        with self.assertRaisesRegex(AssertionError, "no ready majority"):
+            self.follow("A lost volume", POD=next(other for other in PODS if other != pod))
 
         # The only node with room is in another replica's zone, so the new pod must wait.
         zone = self.cluster.get(f"node {next(name for name in self.cluster.nodes if name != node)}")["metadata"]["labels"][ZONE]
         self.operator.run(f"kubectl label --overwrite node control {ZONE}={zone}; kubectl taint node control control-")
         self.operator.run(f"kubectl cordon {node}")
-        *replace, wait = blocks(PAGE, "A lost volume")[0].splitlines()
-        self.operator.run("\n".join(replace), POD=pod)
+        replace, wait = blocks(PAGE, "A lost volume")[0].split("&&\n")
+        self.operator.run(replace, POD=pod)
         until(lambda: "topology spread" in self.operator.run(f"kubectl get pod {pod} -o jsonpath='{{.status.conditions}}'"))
 
         self.operator.run(f"kubectl taint node control control:NoSchedule; kubectl uncordon {node}; {wait}")

@@ -2,8 +2,8 @@
 
 import time
 
-from machines import until
 from manual import blocks
+from outside import SECRET_KEY
 from scenario import DEPLOY, PODS, OnKubernetes, copy_released_files
 
 # As in that release's manual.
@@ -29,9 +29,18 @@ class Released(OnKubernetes):
 
     def test_move_over(self) -> None:
         load = self.start_load("move_over")
+        with self.assertRaisesRegex(AssertionError, "nothing to restore"):
+            self.follow("Restore")
+
         deploy, remove_the_rest = blocks("docs/older-releases.md", "The deployment files of 0.1.6")
-        self.operator.run(deploy)
-        until(lambda: "restorable" in self.follow("Restore", 1))
+        self.operator.edit("bucket.env", SECRET_KEY, "wrong")
+        with self.assertRaisesRegex(AssertionError, "cannot list its archive"):
+            self.operator.run(f"export PATIENCE=40\n{deploy}")
+        images = [pod["spec"]["containers"][0]["image"] for pod in self.cluster.get("pods -l app=orders")["items"]]
+        self.assertEqual(images.count("orders:local"), 1)
+
+        self.operator.edit("bucket.env", "wrong", SECRET_KEY)
+        self.operator.run(f"kubectl rollout restart statefulset orders\n{deploy}")
         self.operator.run(remove_the_rest)
         self.assertEqual(load.finish()["refusals"], {})
         self.assertNotIn("staff.token", self.cluster.get("secret orders")["data"])

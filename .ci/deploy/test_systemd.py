@@ -106,6 +106,9 @@ class Systemd(unittest.TestCase):
             Operator(server, "/root").run(self.restore, LINE=line)
 
         self.await_readiness()
+        with self.assertRaisesRegex(AssertionError, "exited with 1:\nactive"):
+            Operator(self.servers[0], "/root").run(self.restore, LINE=line)
+
         self.operator.run(blocks("docs/recovery.md", "All disks are gone")[1])
         load.finish(disaster - 2)
 

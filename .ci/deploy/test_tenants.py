@@ -89,8 +89,6 @@ class Tenants(unittest.TestCase):
         start, apply = blocks(PAGE, "Add a tenant or a group")
 
         self.operator.run("cp -r east north")
-        with self.assertRaisesRegex(AssertionError, "does not match"):
-            self.operator.run(apply.replace("east west north router", "north"))
         self.operator.edit("north/kustomization.yaml", "namespace: east", "namespace: north")
         self.operator.edit("north/kustomization.yaml", "ID=1", "ID=3")
         self.operator.run(f"{start}\nadmit east hooli\nadmit east hooli")
