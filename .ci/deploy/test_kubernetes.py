@@ -112,13 +112,18 @@ class Kubernetes(OnKubernetes):
         self.destroy_volumes(lost)
         self.prometheus.await_alerts("shop", "VsrNoPrimary")
 
+        # The job must get what the servers need to run on their nodes.
+        nodes = " ".join(self.cluster.nodes)
+        toleration = '{"spec": {"template": {"spec": {"tolerations": [{"key": "orders", "operator": "Exists"}]}}}}'
+        self.operator.run(f"kubectl taint node {nodes} orders:NoSchedule; kubectl patch statefulset orders -p '{toleration}'")
+
         # The wrong pod has nothing to force, and the right one must keep its volume.
         with self.assertRaisesRegex(AssertionError, "the force has failed"):
             self.follow("Force", POD=lost[0])
 
         self.assertIn("is now a group of one", self.follow("Force", POD=survivor))
         self.reconcile_after_force()
-        self.operator.run("kubectl apply -k .")
+        self.operator.run(f"kubectl apply -k .; kubectl taint node {nodes} orders-")
         self.load.finish(disaster - ARCHIVE_LAG)
 
     def test_06_dead_node(self) -> None:

@@ -125,6 +125,14 @@ class Tenants(unittest.TestCase):
         restore(self.operator, steps, "tenants/west", moment)
         self.reconcile()
         load.finish()
+        self.check_the_judge(load)
+
+    def check_the_judge(self, load: Load) -> None:
+        """It must notice one cent that no caller has recorded."""
+        flags = "-fsS --cacert private/ca/ca.crt --oauth2-bearer $(cat private/tokens/acme.cashier) -H 'Idempotency-Key: extra'"
+        self.operator.run(f"""curl {flags} --json '{{"cents": 1}}' https://router.router/account/deposit?key=acme/{load.name}.0""")
+        with self.assertRaisesRegex(AssertionError, "the balances are wrong"):
+            load.judge()
 
     def for_west(self, block: str) -> str:
         """As the example's README says."""

@@ -1,4 +1,4 @@
-# The job of the script `force`, which fills in the words in capitals.
+# The job of the script `force`, which fills in the words in capitals, and appends to the pod's spec.
 apiVersion: batch/v1
 kind: Job
 metadata: { name: orders-force }
