@@ -114,8 +114,9 @@ class Kubernetes(OnKubernetes):
 
         # The job must get what the servers need to run on their nodes.
         nodes = " ".join(self.cluster.nodes)
-        toleration = '{"spec": {"template": {"spec": {"tolerations": [{"key": "orders", "operator": "Exists"}]}}}}'
-        self.operator.run(f"kubectl taint node {nodes} orders:NoSchedule; kubectl patch statefulset orders -p '{toleration}'")
+        toleration = "- { op: add, path: /spec/template/spec/tolerations, value: [{ key: orders, operator: Exists }] }"
+        self.operator.edit("kustomization.yaml", "patch: |", f"patch: |\n      {toleration}")
+        self.operator.run(f"kubectl taint node {nodes} orders:NoSchedule; kubectl apply -k .")
 
         # The wrong pod has nothing to force, and the right one must keep its volume.
         with self.assertRaisesRegex(AssertionError, "the force has failed"):
