@@ -104,3 +104,6 @@ class OnKubernetes(unittest.TestCase):
             node.shell("pkill -STOP -x orders")
         for node, volume in zip(nodes, claims, strict=True):
             node.shell(f"rm -rf /var/volumes/{volume}/*; chattr +i /var/volumes/{volume}; pkill -KILL -x orders")
+
+        # The scripts refuse to act on a pod that Kubernetes still takes for ready.
+        self.operator.run(f"kubectl wait pod {' '.join(pods)} --for=condition=Ready=false")

@@ -167,7 +167,6 @@ class Kubernetes(OnKubernetes):
         pod = self.primary()
         node = self.node_of(pod).name
         self.destroy_volumes([pod])
-        self.operator.run(f"kubectl wait pod {pod} --for=condition=Ready=false")
         with self.assertRaisesRegex(AssertionError, "no ready majority"):
             self.follow("A lost volume", POD=next(other for other in PODS if other != pod))
 
@@ -235,6 +234,13 @@ class Kubernetes(OnKubernetes):
         first, second = (pod for pod in PODS if pod != primary)
         node = self.node_of(first)
         self.cut(node, [self.node_of(second)])
+
+        # Both are still ready, so the disruption budget alone would let `roll` take the primary.
+        until(lambda: re.search(r"^vsr_link_missing\S* 1", self.admin(primary, "metrics"), re.MULTILINE))
+        self.operator.run(f"kubectl label pod {primary} --overwrite controller-revision-hash=outdated")
+        with self.assertRaisesRegex(AssertionError, "cannot reach each other"):
+            self.operator.run("PATIENCE=10 kubernetes/roll")
+
         self.operator.run(f"kubectl delete pod {second}")
         until(lambda: self.admin(second, "readyz"))
 
