@@ -31,8 +31,13 @@ stop_servers() {
     kubectl wait pod -l app=orders --for=delete --timeout=10m
 }
 
+# Usage: run_pods FIRST COUNT
+run_pods() {
+    kubectl patch statefulset orders -p "{\"spec\": {\"ordinals\": {\"start\": $1}, \"replicas\": $2}}"
+}
+
 start_servers() {
-    kubectl scale statefulset orders --replicas="$servers"
+    run_pods 0 "$servers"
 }
 
 # Deletes a claim. Its volume stays in the cluster, so a mistake loses no data.

@@ -30,6 +30,7 @@ metadata: { name: orders }
 spec:
   serviceName: orders
   replicas: 3
+  ordinals: { start: 0 } # `force` changes this for a moment, and may be interrupted
   podManagementPolicy: Parallel # the group forms only when all three run
   # With that policy, a rolling update would delete a pod while another is down. The script `roll` replaces them instead.
   updateStrategy: { type: OnDelete, rollingUpdate: null } # null removes the default of an earlier manifest
