@@ -17,6 +17,7 @@ mod load;
 mod machine;
 mod many_groups;
 mod options;
+mod payments;
 mod plot;
 mod processes;
 mod reads;
@@ -24,6 +25,7 @@ mod reads;
 #[path = "../../src/resp_client.rs"]
 mod resp_client;
 mod servers;
+mod service_group;
 mod slow_link;
 
 use clap::{Parser, Subcommand};
@@ -39,6 +41,11 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Payments in this project and in PostgreSQL, each with three servers, synchronous replication and an archive.
+    ///
+    /// Short trials find each system's best number of callers. Each measurement starts new servers, and ends with a check
+    /// of the books on all three.
+    Payments(payments::Options),
     /// The library as it is deployed: three processes, TCP, a log on disk, default settings. The callers
     /// run in the primary's process, and in a fourth one.
     Deployed(deployed::Options),
@@ -113,7 +120,7 @@ enum Command {
     /// Three servers whose gateway gets the largest bodies, reads of the largest states and slow calls, on all
     /// its connections: failovers and memory.
     GatewayLimits(gateway_limits::Options),
-    /// One server of `gateway-limits` or `slow-link`.
+    /// One server of `slow-link`.
     #[command(hide = true)]
     Serve {
         #[arg(allow_hyphen_values = true)]
@@ -155,11 +162,15 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    if std::env::var_os(actors::export::AS_SERVICE).is_some() {
-        return actors::export::as_service();
+    match std::env::var(service_group::SERVICE_VARIABLE).as_deref() {
+        Ok(actors::export::SERVICE) => return actors::export::as_service(),
+        Ok(gateway_limits::service::NAME) => return gateway_limits::service::serve(),
+        Ok(payments::service::NAME) => return payments::service::serve(),
+        _ => {}
     }
 
     let result = match Arguments::parse().command {
+        Command::Payments(options) => payments::run(&options).map_err(|error| error.to_string()),
         Command::Deployed(options) => deployed::run(&options),
         Command::DeployedPrimary(options) => {
             deployed::primary(&options).map_err(|error| error.to_string())

@@ -8,7 +8,7 @@ use vsr_benches::deployment::Fallible;
 const CALLS_AT_ONCE: usize = 1024;
 
 /// Makes a call for each number, many at once.
-pub(super) async fn call_each<F>(
+pub(crate) async fn call_each<F>(
     system: &ActorSystem,
     numbers: Range<u64>,
     call: impl Fn(ActorSystem, u64) -> F,

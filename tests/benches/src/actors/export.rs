@@ -7,6 +7,7 @@ use crate::{
     group::{Figures, peak_resident_mib},
     options::Disk,
     processes::{Process, Program, free_ports},
+    service_group::SERVICE_VARIABLE,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -26,8 +27,7 @@ use vsr_actor::{
 use vsr_benches::{deployment::Fallible, results::Machine};
 use vsr_server::Server;
 
-/// With this variable, this binary has the command line of the measured service.
-pub(crate) const AS_SERVICE: &str = "VSR_BENCH_AS_SERVICE";
+pub(crate) const SERVICE: &str = "customers";
 
 /// The key of the actor that the probe calls.
 const PROBE: &str = "probe";
@@ -61,7 +61,7 @@ impl Actor for Customer {
 /// Runs a command of the service, and prints its figures.
 pub(crate) fn as_service() -> ExitCode {
     let begun = Instant::now();
-    let code = Server::<Actors<Customer>>::with_actors("customers", Effects::new()).run();
+    let code = Server::<Actors<Customer>>::with_actors(SERVICE, Effects::new()).run();
 
     let seconds = begun.elapsed().as_secs_f64();
     let figures = |peak| [("seconds".into(), seconds), ("peak_mib".into(), peak)].into();
@@ -126,7 +126,8 @@ fn check_sum(actors: u64, export: &Path) -> Fallible<()> {
 
 async fn command(words: &[&str]) -> Fallible<Figures> {
     let words = Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
-    let run = move || child::figures_under(&["env", &format!("{AS_SERVICE}=1")], &words);
+    let run =
+        move || child::figures_under(&["env", &format!("{SERVICE_VARIABLE}={SERVICE}")], &words);
     Ok(spawn_blocking(run).await??)
 }
 
@@ -163,7 +164,7 @@ impl Group {
         let mut servers = Vec::new();
         for id in 0..peers.len() {
             let arguments = vec![
-                format!("{AS_SERVICE}=1"),
+                format!("{SERVICE_VARIABLE}={SERVICE}"),
                 env::current_exe()?.display().to_string(),
                 "serve".into(),
                 format!("--id={id}"),

@@ -6,7 +6,7 @@ mod accounts;
 pub(crate) mod ageing;
 mod backup;
 mod bank;
-mod bulk;
+pub(crate) mod bulk;
 mod carts;
 pub(crate) mod disk;
 mod documents;

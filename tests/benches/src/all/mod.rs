@@ -17,6 +17,9 @@ use vsr_benches::{deployment::Fallible, results::Machine};
 /// The block of the page that names the commit and the machine.
 const MACHINE: &str = "machine";
 
+/// Without Restate, this table stays as it is. So it always names its own revision.
+const RESTATE: &str = "restate";
+
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
     /// The directory for results and plots. The page has the same path with `.md`, and is created if it is missing.
@@ -35,7 +38,11 @@ pub(crate) struct Options {
 
 impl Options {
     fn includes(&self, bench: &Bench) -> bool {
-        self.only.is_empty() || self.only.iter().any(|name| name == bench.name)
+        if self.only.is_empty() {
+            bench.name != RESTATE || version_of("restate-server").is_some()
+        } else {
+            self.only.iter().any(|name| name == bench.name)
+        }
     }
 }
 
@@ -56,6 +63,8 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
         let mut paragraphs = run.paragraphs(bench);
         if !is_same_machine {
             paragraphs.push(format!("**From another run.** {machine}"));
+        } else if bench.name == RESTATE {
+            paragraphs.push(machine.clone());
         }
         page.set(bench.name, &paragraphs.join("\n\n"))?;
 

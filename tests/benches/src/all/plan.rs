@@ -33,8 +33,29 @@ const FAILOVERS: Figure = Figure::new("failovers", "view_changes");
 const CPU: Figure = Figure::new("CPU, µs", "cpu_us");
 const CHECKPOINTS: Figure = Figure::new("checkpoints", "checkpoints");
 const CALLS: Layout = Figures(&[RATE, P50, P99, CPU, CHECKPOINTS, FAILOVERS]);
+const PAYMENTS: Layout = Figures(&[
+    Figure::new("callers", "callers"),
+    Figure::new("payments/s", "operations_per_second"),
+    P50,
+    P99,
+    CPU,
+]);
 
 pub(super) const BENCHES: &[Bench] = &[
+    Bench {
+        name: "payments",
+        command: "payments",
+        size: "--rounds 3 --seconds 60",
+        quick_size: "--rounds 1 --seconds 1 --trial-seconds 1 --accounts 1000",
+        tables: &[PAYMENTS],
+    },
+    Bench {
+        name: "payments-with-fee",
+        command: "payments --fee",
+        size: "--rounds 1 --seconds 60 --trial-seconds 4",
+        quick_size: "--rounds 1 --seconds 1 --trial-seconds 1 --accounts 1000",
+        tables: &[PAYMENTS],
+    },
     Bench {
         name: "actors",
         command: "actors --modes calls",

@@ -1,15 +1,18 @@
 //! The gateway at its limits: no load that it allows may cause a failover, or take much memory.
 
-pub(crate) mod connection;
 mod phases;
-mod servers;
 pub(crate) mod service;
 
-use crate::{findings::finding, options::Disk};
-use connection::{Connection, Request};
+use crate::{
+    findings::finding,
+    options::Disk,
+    service_group::{
+        Servers,
+        connection::{Connection, Request},
+    },
+};
 use phases::Phase;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use servers::Servers;
 use std::{collections::BTreeMap, io, time::Duration};
 use tokio::{
     runtime::Builder,
@@ -53,7 +56,7 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 
 async fn measure(options: &Options) -> Fallible<()> {
     let directory = options.disk.fresh()?;
-    let servers = Servers::start(directory.path()).await?;
+    let servers = Servers::start(service::NAME, directory.path(), &[]).await?;
     phases::create_states(servers.primary().await?.port).await?;
 
     let first_view = servers.primary().await?.view;

@@ -1,9 +1,7 @@
 //! The requests that cost a gateway most.
 
-use super::{
-    connection::{Connection, Request},
-    service::ESCAPED,
-};
+use super::service::ESCAPED;
+use crate::service_group::connection::{Connection, Request};
 use serde_json::{Value, json};
 use vsr_benches::deployment::Fallible;
 

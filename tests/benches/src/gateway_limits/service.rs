@@ -7,6 +7,8 @@ use vsr_actor::actors::prelude::*;
 use vsr_gateway::Gateway;
 use vsr_server::Server;
 
+pub(crate) const NAME: &str = "catalogs";
+
 /// JSON needs six bytes for this one.
 pub(super) const ESCAPED: &str = "\u{1}";
 
@@ -52,12 +54,12 @@ fn slow_message((): ()) -> Message {
 
 /// Parses the command line again, as that of a server.
 pub(crate) fn serve() -> ExitCode {
-    let gateway = Gateway::new("catalogs")
+    let gateway = Gateway::new(NAME)
         .call::<Catalog, _>("text", Message::Text)
         .call::<Catalog, _>("value", Message::Value)
         .call::<Catalog, _>("fill-text", Message::FillText)
         .call::<Catalog, _>("fill-map", Message::FillMap)
         .call::<Catalog, _>("slow", slow_message)
         .state::<Catalog>();
-    Server::<Actors<Catalog>>::with_actors("catalogs", Effects::new()).gateway(gateway).run()
+    Server::<Actors<Catalog>>::with_actors(NAME, Effects::new()).gateway(gateway).run()
 }

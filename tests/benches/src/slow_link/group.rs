@@ -2,10 +2,10 @@
 
 use super::throttle::Throttle;
 use crate::{
-    gateway_limits::connection::{Connection, Request},
     group::said,
     processes::{Process, Program, flags, free_ports},
     servers::{etcd, eventually},
+    service_group::connection::{Connection, Request},
 };
 use serde_json::Value;
 use std::path::{Path, PathBuf};

@@ -18,8 +18,17 @@ impl Request {
     }
 
     pub(crate) fn post(path: &str, body: &str) -> Self {
-        let headers = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
-        Self(format!("POST {path} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}").into())
+        Self::post_with(path, "", body)
+    }
+
+    /// Each line of `headers` ends with CR LF.
+    pub(crate) fn post_with(path: &str, headers: &str, body: &str) -> Self {
+        let request = format!(
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\n{headers}\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        Self(request.into())
     }
 }
 
