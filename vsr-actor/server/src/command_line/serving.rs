@@ -7,7 +7,10 @@ use crate::{
     machine::App,
     process,
     serve::{self, hosted::Hosted},
-    settings::{ArchiveBeside, GatewaySettings, Layer, OptionsError, Overrides, WithOwn},
+    settings::{
+        ArchiveSettings, Beside, GatewaySettings, Layer, OptionsError, Overrides,
+        ReadTokenSettings, WithOwn,
+    },
 };
 use clap::{ArgMatches, Args};
 use std::sync::Arc;
@@ -37,7 +40,10 @@ struct ServeCommand<T: Args> {
 }
 
 /// `T` are the flags of this kind of server, and `S` those of the application's effects.
-type More<T, S> = WithOwn<WithOwn<T, ArchiveBeside<S>>, S>;
+type More<T, S> = WithOwn<WithOwn<T, Added<S>>, S>;
+
+/// The settings that give way to the application's.
+type Added<S> = WithOwn<Beside<ArchiveSettings, S>, Beside<ReadTokenSettings, S>>;
 
 /// The flags of one server's replicas, without their types.
 #[derive(Clone)]
@@ -101,7 +107,7 @@ fn prepare<T: Overrides, S: Layer>(
         let (settings, more) = settings.load_with(more, &app.program)?;
         (settings, more, GatewaySettings::default())
     };
-    let WithOwn { overrides, own: archive } = overrides;
+    let WithOwn { overrides, own: WithOwn { overrides: archive, own: read_token } } = overrides;
 
     let app = with_effects(app.clone(), make, own)?;
     let app = with_holds(app, overrides.effect_holds())?;
@@ -111,6 +117,7 @@ fn prepare<T: Overrides, S: Layer>(
     overrides.apply(&mut config);
     let mut options = settings.options(config)?;
     port.apply(&mut options);
+    read_token.0.apply(&mut options)?;
     archive.0.apply(&mut options)?;
     Ok(Prepared { app, options, gateway })
 }
@@ -163,4 +170,42 @@ fn with_holds(mut app: App, holds: Vec<Option<String>>) -> Result<App, OptionsEr
         task.holds = holds;
     }
     Ok(app)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::{ActorSettings, NoSettings};
+
+    /// What an application may have had before this library had these names.
+    #[derive(Default, Args, serde::Deserialize)]
+    struct Own {
+        /// The application's own.
+        #[arg(long)]
+        archive: Option<String>,
+        /// The application's own.
+        #[arg(long)]
+        admin_read_token_file: Option<String>,
+    }
+
+    impl Layer for Own {
+        fn over(self, _: Self) -> Self {
+            self
+        }
+    }
+
+    /// Returns for each flag of this name whether it is the application's.
+    fn owners<S: Layer + 'static>(name: &str) -> Vec<bool> {
+        let serve = (Serving::new::<ActorSettings, S>(None).flags)(clap::Command::new("serve"));
+        let flags = serve.get_arguments().filter(|flag| flag.get_long() == Some(name));
+        flags.map(|flag| flag.get_help().unwrap().to_string() == "The application's own").collect()
+    }
+
+    #[test]
+    fn an_application_keeps_its_own_flag_that_has_the_name_of_an_added_setting() {
+        for name in ["archive", "admin-read-token-file"] {
+            assert_eq!(owners::<NoSettings>(name), [false], "{name}");
+            assert_eq!(owners::<Own>(name), [true], "{name}");
+        }
+    }
 }

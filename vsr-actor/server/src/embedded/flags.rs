@@ -4,7 +4,7 @@ use crate::{
     Settings,
     command_line::long_names,
     program::{FLAG_PREFIX, prefix_flags},
-    settings::{ActorSettings, ArchiveSettings, GatewaySettings, OptionsError},
+    settings::{ActorSettings, ArchiveSettings, GatewaySettings, OptionsError, ReadTokenSettings},
 };
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use std::{ffi::OsString, sync::LazyLock};
@@ -70,7 +70,7 @@ impl From<Settings> for ReplicaFlags {
 /// The flags of any server, with their prefix. The id of each is its long name.
 static FLAGS: LazyLock<Vec<Arg>> = LazyLock::new(|| {
     let mut serve = ActorSettings::augment_args(Settings::augment_args(Command::new("serve")));
-    serve = ArchiveSettings::augment_args(serve);
+    serve = ReadTokenSettings::augment_args(ArchiveSettings::augment_args(serve));
     if cfg!(feature = "gateway") {
         serve = GatewaySettings::augment_args(serve);
     }

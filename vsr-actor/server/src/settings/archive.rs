@@ -1,13 +1,12 @@
 //! The settings of the archive.
 
-use super::{Layer, Options, OptionsError, loading::flags, paths};
+use super::{Layer, Options, OptionsError, beside::has_flag_like, loading::flags, paths};
 use crate::archive::{ArchiveOptions, Location, RestoreOptions, moment::parse_cut};
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::{Args, Command};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::{
     fs::File,
     io::{self, Read as _},
-    marker::PhantomData,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -183,67 +182,4 @@ fn read_keys(path: &Path) -> Result<Keys, OptionsError> {
         path: path.into(),
         error: paths::explain(path, error),
     })
-}
-
-fn has_flag_like(command: &Command, own: &clap::Arg) -> bool {
-    let is_like = |other: &clap::Arg| {
-        let mut names =
-            other.get_all_aliases().unwrap_or_default().into_iter().chain(other.get_long());
-        other.get_id() == own.get_id() || names.any(|name| Some(name) == own.get_long())
-    };
-    command.get_arguments().any(is_like)
-}
-
-/// The settings of the archive beside an application's own, `S`. If those have one of the names, it keeps its meaning,
-/// and the server has no archive.
-pub(crate) struct ArchiveBeside<S>(pub(crate) ArchiveSettings, PhantomData<S>);
-
-impl<S: Args> ArchiveBeside<S> {
-    fn has_clash() -> bool {
-        let theirs = flags::<S>();
-        flags::<ArchiveSettings>().get_arguments().any(|own| has_flag_like(&theirs, own))
-    }
-
-    fn unless_clash<E>(parse: impl FnOnce() -> Result<ArchiveSettings, E>) -> Result<Self, E> {
-        if Self::has_clash() { Ok(Self::default()) } else { Ok(Self(parse()?, PhantomData)) }
-    }
-}
-
-impl<S> Default for ArchiveBeside<S> {
-    fn default() -> Self {
-        Self(ArchiveSettings::default(), PhantomData)
-    }
-}
-
-impl<S: Args> Layer for ArchiveBeside<S> {
-    fn over(self, lower: Self) -> Self {
-        Self(self.0.over(lower.0), PhantomData)
-    }
-}
-
-impl<S: Args> Args for ArchiveBeside<S> {
-    fn augment_args(command: Command) -> Command {
-        if Self::has_clash() { command } else { ArchiveSettings::augment_args(command) }
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl<S: Args> FromArgMatches for ArchiveBeside<S> {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Self::unless_clash(|| ArchiveSettings::from_arg_matches(matches))
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?.over(std::mem::take(self));
-        Ok(())
-    }
-}
-
-impl<'de, S: Args> Deserialize<'de> for ArchiveBeside<S> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::unless_clash(|| ArchiveSettings::deserialize(deserializer))
-    }
 }

@@ -118,10 +118,6 @@ pub struct Settings {
     /// Together with TLS, it allows these commands from other machines.
     #[arg(long, value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
-    /// A file with a second token, which allows the live page, `export`, `backup` and the other commands that
-    /// only read. It needs --admin-token-file.
-    #[arg(long, value_name = "FILE")]
-    pub admin_read_token_file: Option<PathBuf>,
     /// A file with the shared secret that authenticates replicas and encrypts their traffic. Create
     /// one with `openssl rand -hex 32`. White space around the secret, a byte order mark and the
     /// kind of line ending do not matter.
@@ -227,7 +223,6 @@ impl Settings {
             tls_key_file: self.tls_key_file.or(lower.tls_key_file),
             tls_ca_cert_file: self.tls_ca_cert_file.or(lower.tls_ca_cert_file),
             admin_token_file: self.admin_token_file.or(lower.admin_token_file),
-            admin_read_token_file: self.admin_read_token_file.or(lower.admin_read_token_file),
             peer_secret_file: self.peer_secret_file.or(lower.peer_secret_file),
             peer_cert_file: self.peer_cert_file.or(lower.peer_cert_file),
             peer_key_file: self.peer_key_file.or(lower.peer_key_file),

@@ -1,6 +1,7 @@
 //! The settings of a replica, from flags, the environment and a TOML file, in this order of precedence.
 
 mod archive;
+mod beside;
 mod client_port;
 mod durability;
 mod error;
@@ -12,14 +13,15 @@ mod loading;
 mod options;
 pub(crate) mod paths;
 mod peers;
+mod read_token;
 mod redact;
 mod secret_file;
 pub(crate) mod secrets;
 mod service_links;
 mod upgrades;
 
-pub(crate) use archive::ArchiveBeside;
 pub use archive::ArchiveSettings;
+pub(crate) use beside::Beside;
 pub use client_port::ClientPortSettings;
 pub use durability::{DurabilityError, StoredWhen};
 pub use error::OptionsError;
@@ -31,6 +33,7 @@ pub use loading::refuse_empty_variable;
 pub use options::Options;
 pub use peers::{Peer, PeerError};
 pub(crate) use peers::{cluster_of, is_cluster_for, random_cluster_for};
+pub use read_token::ReadTokenSettings;
 pub(crate) use secret_file::{AdminTokens, SecretFile};
 pub use secrets::{parse_password, read_password};
 pub(crate) use upgrades::{

@@ -69,7 +69,6 @@ impl Settings {
         let secret_files = SecretFile::all_of(&self);
         let admin_token =
             self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
-        let admin_read_token = secrets::read_token(&self, admin_token.as_ref())?;
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
         let client_security = secrets::of_clients(&self)?;
         let id = match (self.id, self.id_from_hostname) {
@@ -143,7 +142,7 @@ impl Settings {
             config,
             tls,
             admin_token,
-            admin_read_token,
+            admin_read_token: None,
             admin_password: None,
             peer_security,
             secret_files,

@@ -3,7 +3,12 @@
 use super::{Settings, parse_password};
 use crate::auth::Password;
 use parking_lot::Mutex;
-use std::{fmt, fs, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt, fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 use tracing::{error, info};
 use vsr_actor::pki::{Reloaded, keep_reloading};
 
@@ -33,18 +38,22 @@ pub(crate) struct SecretFile {
 
 impl SecretFile {
     /// Leaves out a pipe, which can be read only once.
+    fn of(kind: Kind, path: &Path) -> Option<Self> {
+        let in_use = path.is_file().then(|| fs::read(path).ok())??;
+        Some(Self { kind, path: path.into(), in_use })
+    }
+
     pub(super) fn all_of(flags: &Settings) -> Vec<Self> {
-        let read = |(kind, path): (Kind, &Option<PathBuf>)| {
-            let path = path.clone().filter(|path| path.is_file())?;
-            Some(Self { kind, in_use: fs::read(&path).ok()?, path })
-        };
         let files = [
             (Kind::AdminToken, &flags.admin_token_file),
-            (Kind::ReadToken, &flags.admin_read_token_file),
             (Kind::Peers, &flags.peer_secret_file),
             (Kind::Clients, &flags.client_secret_file),
         ];
-        files.into_iter().filter_map(read).collect()
+        files.into_iter().filter_map(|(kind, path)| Self::of(kind, path.as_ref()?)).collect()
+    }
+
+    pub(super) fn of_read_token(path: &Path) -> Option<Self> {
+        Self::of(Kind::ReadToken, path)
     }
 
     /// Runs until it is dropped.

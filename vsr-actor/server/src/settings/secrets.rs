@@ -90,23 +90,6 @@ fn visible(secret: &[u8]) -> impl Iterator<Item = &u8> {
         .filter(|it| !it.is_ascii_whitespace())
 }
 
-/// Loads the read-only token. It would protect nothing if changes needed no other one.
-pub(super) fn read_token(
-    flags: &Settings,
-    admin_token: Option<&Password>,
-) -> Result<Option<Password>, OptionsError> {
-    let Some(path) = &flags.admin_read_token_file else { return Ok(None) };
-    let admin_token = admin_token.ok_or(OptionsError::Missing { name: "admin-token-file" })?;
-
-    let token = read_password(path)?;
-    if token == *admin_token {
-        let reason =
-            "it is the same as the admin token: create another with `openssl rand -hex 32`";
-        return Err(OptionsError::Secret { path: path.clone(), error: io::Error::other(reason) });
-    }
-    Ok(Some(token))
-}
-
 /// Loads the TLS files of the admin port.
 pub(super) fn tls(flags: &Settings) -> Result<Option<Tls>, OptionsError> {
     let tls = match (&flags.tls_cert_file, &flags.tls_key_file) {
