@@ -122,7 +122,7 @@ pub struct Brief;
 ///
 /// # Responses
 ///
-/// The gateway's own errors have a [`Problem`] as their body, and `docs/gateway.md` lists their
+/// The gateway's own errors have a [`Problem`] as their body, and `docs/reference/gateway.md` lists their
 /// statuses. The metric `vsr_gateway_requests_total` counts requests by route and status.
 ///
 /// In HTTP/1, an error that leaves the request's body unread has `Connection: close`. JSON has no

@@ -319,7 +319,7 @@ impl<W: Workflow> WorkflowContext<W> {
     /// Undo actions cannot say that a step is irreversible. If a shipment is given up after
     /// timeouts, the actions release the product although the parcel may have left. A
     /// [saga](super::saga) asks an operator instead. `docs/undo-actions.md` explains how to switch,
-    /// and lists the mistakes that lose money.
+    /// and `docs/reference/undo-actions.md` lists the mistakes that lose money.
     ///
     /// This method registers an *untied* action, which runs if the code has reached this line.
     /// [`Pending::undo`] *ties* an action to one operation, and is safer.

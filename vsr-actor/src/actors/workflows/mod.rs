@@ -170,7 +170,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
     /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
     /// deleted, or has expired after an undo. A completed key stays taken, unless [`KEY_RETENTION`](Self::KEY_RETENTION) is set.
-    /// `docs/actors-on-disk.md` says how many bytes it takes.
+    /// `docs/reference/limits.md` says how many bytes it takes.
     ///
     /// [`#[saga]`](macro@crate::saga) sets it. Without it, each start draws new step keys, and a
     /// child derives its step keys from its parent's.

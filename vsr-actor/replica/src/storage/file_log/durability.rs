@@ -11,7 +11,7 @@ use std::time::Duration;
 ///
 /// A replica whose process has crashed must know whether the operating system has kept its cache.
 /// Outside Linux and on some file systems, it cannot know that, and treats its log as lost.
-/// `docs/storage.md` lists the file systems. Use `Sync` on an overlayfs whose underlying volume can
+/// `docs/reference/server.md` lists the file systems. Use `Sync` on an overlayfs whose underlying volume can
 /// be detached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
