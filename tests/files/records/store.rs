@@ -102,8 +102,7 @@ impl Store {
             self.records.prepare(
                 number,
                 Bytes::default(),
-                changes.clone(),
-                &|_| false,
+                changes.iter().cloned().collect(),
                 0,
                 [FOREVER; 2],
             )

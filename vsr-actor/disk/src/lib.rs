@@ -18,10 +18,10 @@ pub use error::EngineError;
 #[cfg(feature = "lsm")]
 pub use lsm::{DirectoryEngineSet, LsmEngine};
 pub use memory::{MemoryEngine, MemoryEngineSet};
-pub use pace::{Pace, give_way};
+pub use pace::{Pace, give_way, give_way_in_sort};
 pub use records::{
-    CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals,
-    Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,
+    CACHED_TABLE, ChangeList, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError,
+    RecordTotals, Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,
 };
 #[cfg(feature = "lsm")]
 pub use verify::verify_records;

@@ -5,7 +5,7 @@
 
 use parking_lot::Mutex;
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -18,8 +18,9 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// How long jobs give way after they were last asked to. A replica that is idle, or that waits for a job, stops asking.
 const COURTESY: Duration = Duration::from_millis(20);
 
-/// How many steps pass between two readings of the clock.
+/// How many steps pass between two readings of the clock, and how many comparisons count as a step.
 const STEPS_PER_LOOK: u32 = 32;
+const COMPARISONS_PER_STEP: u32 = 16;
 
 /// Says whether the jobs of one replica give way. Clones share that.
 #[derive(Clone, Debug, Default)]
@@ -31,10 +32,12 @@ pub struct Pace {
 struct Slice {
     pace: Pace,
     began: Instant,
-    steps: u32,
 }
 
 thread_local!(static CURRENT: RefCell<Option<Slice>> = const { RefCell::new(None) });
+
+// The work until the next reading of the clock, in comparisons. Without a destructor, it is quicker to reach than `CURRENT`.
+thread_local!(static UNTIL_LOOK: Cell<u32> = const { Cell::new(0) });
 
 impl Pace {
     /// Makes the jobs give way for the next few milliseconds, including those that are running.
@@ -44,7 +47,7 @@ impl Pace {
 
     /// Runs a job on this thread, and lets it pause wherever it calls [`give_way`].
     pub fn run<T>(&self, job: impl FnOnce() -> T) -> T {
-        CURRENT.set(Some(Slice { pace: self.clone(), began: Instant::now(), steps: 0 }));
+        CURRENT.set(Some(Slice { pace: self.clone(), began: Instant::now() }));
         let _end = EndOfJob;
         job()
     }
@@ -63,14 +66,32 @@ impl Drop for EndOfJob {
 /// outside [`Pace::run`].
 #[inline]
 pub fn give_way() {
-    CURRENT.with_borrow_mut(|slice| slice.iter_mut().for_each(Slice::step));
+    note_work(COMPARISONS_PER_STEP);
+}
+
+/// Like [`give_way`], for work as small as one comparison.
+#[inline]
+pub fn give_way_in_sort() {
+    note_work(1);
+}
+
+#[inline]
+fn note_work(comparisons: u32) {
+    match UNTIL_LOOK.get().checked_sub(comparisons) {
+        Some(rest) => UNTIL_LOOK.set(rest),
+        None => look_at_the_clock(),
+    }
+}
+
+#[cold]
+fn look_at_the_clock() {
+    UNTIL_LOOK.set(STEPS_PER_LOOK * COMPARISONS_PER_STEP);
+    CURRENT.with_borrow_mut(|slice| slice.iter_mut().for_each(Slice::pause_if_due));
 }
 
 impl Slice {
-    #[inline]
-    fn step(&mut self) {
-        self.steps = self.steps.wrapping_add(1);
-        if self.steps.is_multiple_of(STEPS_PER_LOOK) && self.must_pause(Instant::now()) {
+    fn pause_if_due(&mut self) {
+        if self.must_pause(Instant::now()) {
             thread::sleep(PAUSE);
             self.began = Instant::now();
         }
@@ -88,7 +109,7 @@ mod tests {
     #[test]
     fn a_job_pauses_after_its_slice_and_only_while_it_is_asked_to() {
         let pace = Pace::default();
-        let slice = Slice { pace: pace.clone(), began: Instant::now(), steps: 0 };
+        let slice = Slice { pace: pace.clone(), began: Instant::now() };
         assert!(!slice.must_pause(slice.began + SLICE), "the replica has not asked");
 
         pace.slow_down();

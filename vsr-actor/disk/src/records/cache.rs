@@ -18,8 +18,12 @@ struct Size;
 
 impl Weighter<Bytes, Bytes> for Size {
     fn weight(&self, key: &Bytes, value: &Bytes) -> u64 {
-        ENTRY_BYTES + (key.len() + value.len()) as u64
+        size(key, value)
     }
+}
+
+fn size(key: &[u8], value: &[u8]) -> u64 {
+    ENTRY_BYTES + (key.len() + value.len()) as u64
 }
 
 pub(super) struct Cache(unsync::Cache<Bytes, Bytes, Size>);
@@ -46,9 +50,9 @@ impl Cache {
     }
 
     /// Stores a value. A deletion or an oversized value removes the entry, so that no outdated value stays.
-    pub(super) fn set(&mut self, key: &Bytes, value: Option<&Bytes>) {
-        match value.filter(|value| Size.weight(key, value) <= self.0.capacity() / ENTRY_SHARE) {
-            Some(value) => self.0.insert(key.clone(), value.clone()),
+    pub(super) fn set(&mut self, key: &[u8], value: Option<Bytes>) {
+        match value.filter(|value| size(key, value) <= self.0.capacity() / ENTRY_SHARE) {
+            Some(value) => self.0.insert(key.into(), value),
             None => drop(self.0.remove(key)),
         }
     }

@@ -1,10 +1,10 @@
 //! What has changed in the records since the previous checkpoint, and its encoding in a snapshot.
 
 use super::{
-    BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records,
+    BUFFER_BYTES, CACHED_TABLE, ChangeList, Current, NUMBER_KEY, ReadError, RecordTotals, Records,
     RecordsConfig, Retention, cursors::Cursors, stream::read_into,
 };
-use crate::{Bytes, Change, Engine, EngineError, error::invalid, give_way};
+use crate::{Bytes, Engine, EngineError, error::invalid, give_way};
 use bincode::config::standard;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -17,21 +17,14 @@ use std::{
 /// How many records enter the cache under one lock.
 const CACHED_AT_ONCE: usize = 64;
 
-type IsNew<'a> = &'a dyn Fn(&[u8]) -> bool;
-
 /// One state of the records, with a *head*: bytes that are written whole each time.
 pub struct Checkpoint {
     pub(super) records: Arc<Records>,
     pub(super) header: Header,
     pub(super) head: Bytes,
     /// `None` once published.
-    changes: Mutex<Option<Unpublished>>,
+    changes: Mutex<Option<Arc<ChangeList>>>,
     pub(super) cursors: Cursors,
-}
-
-struct Unpublished {
-    changes: Arc<Vec<Change>>,
-    to_cache: Vec<Change>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,8 +39,7 @@ pub(super) struct Header {
 }
 
 impl Records {
-    /// Makes a checkpoint of sorted changes to the published one, which it first flushes. `is_new` tells keys that
-    /// surely do not exist yet. Those are neither read nor cached. Records expire as of `now`.
+    /// Makes a checkpoint of sorted changes to the published one, which it first flushes. Records expire as of `now`.
     ///
     /// # Errors
     /// If the flush or a read fails.
@@ -55,8 +47,7 @@ impl Records {
         self: &Arc<Self>,
         number: u64,
         head: Bytes,
-        changes: Vec<Change>,
-        is_new: IsNew<'_>,
+        mut changes: ChangeList,
         now: u64,
         retention: [Retention; 2],
     ) -> Result<Arc<Checkpoint>, Box<dyn std::error::Error + Send + Sync>> {
@@ -64,9 +55,9 @@ impl Records {
         let current = self.current(number - 1)?;
 
         let mut totals = RecordTotals::clone(&current.totals);
-        let unpublished = self.subtract_replaced(changes, is_new, current.number, &mut totals)?;
+        self.subtract_replaced(&mut changes, current.number, &mut totals)?;
         totals.start_over(retention);
-        totals.add_all(&unpublished.changes, retention);
+        totals.add_all(&changes, retention);
         totals.expire(now, retention);
 
         let header = Header {
@@ -74,46 +65,33 @@ impl Records {
             number,
             base: current.number,
             totals: Arc::new(totals),
-            changes: unpublished.changes.len() as u64,
+            changes: changes.len() as u64,
         };
-        Ok(Checkpoint::new(self.clone(), header, head, Some(unpublished)))
+        Ok(Checkpoint::new(self.clone(), header, head, Some(Arc::new(changes))))
     }
 
-    /// Subtracts the values that the changes replace in checkpoint `base`. Returns the changes that have an effect.
+    /// Subtracts the values that the changes replace in checkpoint `base`, and removes the changes that have no effect.
     fn subtract_replaced(
         &self,
-        mut changes: Vec<Change>,
-        is_new: IsNew<'_>,
+        changes: &mut ChangeList,
         base: u64,
         totals: &mut RecordTotals,
-    ) -> Result<Unpublished, ReadError> {
-        let mut to_cache = Vec::new();
-        let mut failure = None;
-
-        // The list may be large, so it is filtered in place.
-        changes.retain(|(key, new)| {
-            give_way();
-            if is_new(key) || failure.is_some() {
-                return new.is_some();
+    ) -> Result<(), ReadError> {
+        let mut outcome = Ok(());
+        changes.retain(|change| {
+            if change.is_new() || outcome.is_err() {
+                return change.value().is_some();
             }
 
-            match self.old_value(key, base) {
-                Ok(old) if old == *new => return false,
-                Ok(Some(old)) => totals.remove(key, &old),
+            match self.old_value(change.key(), base) {
+                Ok(old) if old.as_deref() == change.value() => return false,
+                Ok(Some(old)) => totals.remove(change.key(), &old),
                 Ok(None) => {}
-                Err(error) => failure = Some(error),
-            }
-
-            if key[0] == CACHED_TABLE {
-                to_cache.push((key.clone(), new.clone()));
+                Err(error) => outcome = Err(error),
             }
             true
         });
-
-        match failure {
-            Some(error) => Err(error),
-            None => Ok(Unpublished { changes: Arc::new(changes), to_cache }),
-        }
+        outcome
     }
 
     /// Reads a value without adding it to the cache, because it is about to be replaced.
@@ -127,6 +105,21 @@ impl Records {
         let (value, _) = self.read(key, base)?;
         Ok(value)
     }
+
+    fn cache_changes(&self, changes: &ChangeList) {
+        let table = changes.index_of(&[CACHED_TABLE])..changes.index_of(&[CACHED_TABLE + 1]);
+
+        // The lock is released between chunks, so that readers do not wait for the whole checkpoint.
+        for start in table.clone().step_by(CACHED_AT_ONCE) {
+            let chunk = start..table.end.min(start + CACHED_AT_ONCE);
+            chunk.clone().for_each(|_| give_way());
+
+            let mut cache = self.cache.lock();
+            for change in chunk.map(|index| changes.get(index)).filter(|change| !change.is_new()) {
+                cache.set(change.key(), change.owned_value());
+            }
+        }
+    }
 }
 
 impl Checkpoint {
@@ -138,7 +131,7 @@ impl Checkpoint {
         records: Arc<Records>,
         header: Header,
         head: Bytes,
-        changes: Option<Unpublished>,
+        changes: Option<Arc<ChangeList>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             records,
@@ -169,7 +162,7 @@ impl Checkpoint {
     /// # Panics
     /// If it was published or opened.
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let changes = self.changes.lock().as_ref().map(|unpublished| unpublished.changes.clone());
+        let changes = self.changes.lock().clone();
         let changes = changes.expect("a checkpoint is stored before it is published");
         let header =
             bincode::serde::encode_to_vec(&self.header, standard()).map_err(io::Error::other)?;
@@ -180,10 +173,10 @@ impl Checkpoint {
         write_field(Some(&header), &mut to)?;
         write_field(Some(&self.head), &mut to)?;
 
-        for (key, value) in changes.iter() {
+        for change in changes.iter() {
             give_way();
-            write_field(Some(key), &mut to)?;
-            write_field(value.as_deref(), &mut to)?;
+            write_field(Some(change.key()), &mut to)?;
+            write_field(change.value(), &mut to)?;
         }
         to.flush()
     }
@@ -237,7 +230,7 @@ impl Checkpoint {
         let records = &self.records;
         let number = self.header.number;
         let mut last_published = records.changing.lock();
-        let Some(Unpublished { changes, to_cache }) = self.changes.lock().take() else { return };
+        let Some(changes) = self.changes.lock().take() else { return };
 
         // This is the last moment at which a scan of the previous checkpoint can be opened.
         let previous = std::mem::replace(&mut *last_published, Arc::downgrade(self));
@@ -249,20 +242,13 @@ impl Checkpoint {
             *current = Arc::new(Current {
                 number,
                 totals: self.header.totals.clone(),
-                pending: Some(changes),
+                pending: Some(changes.clone()),
                 engine: current.engine.clone(),
             });
             records.newest.store(number, SeqCst);
         }
 
-        // The lock is released between chunks, so that readers do not wait for the whole checkpoint.
-        for chunk in to_cache.chunks(CACHED_AT_ONCE) {
-            chunk.iter().for_each(|_| give_way());
-            let mut cache = records.cache.lock();
-            for (key, value) in chunk {
-                cache.set(key, value.as_ref());
-            }
-        }
+        records.cache_changes(&changes);
 
         // Only now is the cache free of replaced values, so that readers may drop their own changes.
         records.published.store(records.newest.load(SeqCst), SeqCst);
@@ -307,7 +293,7 @@ fn read_field(from: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Option<B
 struct Decoded {
     header: Header,
     head: Bytes,
-    changes: Vec<Change>,
+    changes: ChangeList,
 }
 
 fn decode(from: &mut dyn Read) -> io::Result<Decoded> {
@@ -322,11 +308,11 @@ fn decode(from: &mut dyn Read) -> io::Result<Decoded> {
     let head = next_field()?.unwrap_or_default();
 
     // No memory is reserved in advance, because the count may be damaged.
-    let mut changes = Vec::new();
+    let mut changes = ChangeList::default();
     for _ in 0..header.changes {
         let key = next_field()?.unwrap_or_default();
         let value = next_field()?;
-        changes.push((key, value));
+        changes.push(&key, value.as_ref(), false);
     }
     Ok(Decoded { header, head, changes })
 }

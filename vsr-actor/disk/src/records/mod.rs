@@ -10,6 +10,7 @@
 //! it reads that one from the snapshot.
 
 mod cache;
+mod change_list;
 mod checkpoint;
 mod cursors;
 mod full_snapshot;
@@ -20,6 +21,7 @@ mod stream;
 mod totals;
 mod upkeep;
 
+pub use change_list::ChangeList;
 pub use checkpoint::Checkpoint;
 pub use full_snapshot::FullSnapshot;
 pub use merge::{Changes, merge};
@@ -98,22 +100,21 @@ struct Current {
     number: u64,
     totals: Arc<RecordTotals>,
     /// The changes that the engine may not have yet.
-    pending: Option<Arc<Vec<Change>>>,
+    pending: Option<Arc<ChangeList>>,
     /// `None` before the first flush.
     engine: Option<Arc<dyn Engine>>,
 }
 
 impl Current {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let pending = self.pending.as_deref().map_or(&[][..], Vec::as_slice);
-        let value = if let Ok(index) = pending.binary_search_by(|(changed, _)| changed[..].cmp(key))
-        {
-            pending[index].1.clone()
-        } else if let Some(engine) = &self.engine {
-            engine.get(key)?
-        } else {
-            None
-        };
+        let value =
+            if let Some(change) = self.pending.as_ref().and_then(|pending| pending.find(key)) {
+                change.owned_value()
+            } else if let Some(engine) = &self.engine {
+                engine.get(key)?
+            } else {
+                None
+            };
 
         Ok(value.filter(|value| !self.totals.has_expired(key, value)))
     }
@@ -125,9 +126,9 @@ impl Current {
         let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
 
         let pending = self.pending.clone().unwrap_or_default();
-        let index_of = |bound: &[u8]| pending.partition_point(|(key, _)| key[..] < *bound);
-        let indexes = index_of(from)..end.map_or(pending.len(), index_of);
-        let changes = indexes.map(move |index| pending[index].clone());
+        let indexes =
+            pending.index_of(from)..end.map_or(pending.len(), |end| pending.index_of(end));
+        let changes = indexes.map(move |index| pending.get(index).to_change());
 
         let totals = self.totals.clone();
         Box::new(merge(changes, stored).filter(move |record| match record {
@@ -259,7 +260,7 @@ impl Records {
             // A newer checkpoint may have passed through the cache during the read.
             let mut cache = self.cache.lock();
             if self.newest.load(SeqCst) == number {
-                cache.set(&key.into(), value.as_ref());
+                cache.set(key, value.clone());
             }
         }
         Ok(value)

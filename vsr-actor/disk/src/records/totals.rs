@@ -4,13 +4,17 @@
 //! 0x40 and from 0x80, whose values start with a [time](time_of). A class expires in *segments* of time, without a
 //! deletion for each record.
 
-use crate::{Bytes, Change, Expired};
+use super::ChangeList;
+use crate::{Bytes, Expired, give_way, give_way_in_sort};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, sync::Arc};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The table of the second class whose keys grow with time. Its files are dropped as a whole.
 pub const LOG_TABLE: u8 = 0xbf;
+
+/// The first table of each class.
+const CLASS_TABLES: [u8; 2] = [0x40, 0x80];
 
 /// A segment ends at this share of the retention, or at this share of the budget.
 const TIME_SHARE: u64 = 1000;
@@ -94,11 +98,8 @@ pub fn time_of(value: &[u8]) -> u64 {
 
 /// Returns the index of a key's class, or `None` if the record is permanent.
 fn class_of(key: &[u8]) -> Option<usize> {
-    match *key.first()? {
-        ..0x40 => None,
-        0x40..0x80 => Some(0),
-        0x80.. => Some(1),
-    }
+    let table = key.first()?;
+    CLASS_TABLES.iter().rposition(|first| first <= table)
 }
 
 /// How long the records of a class stay.
@@ -117,6 +118,21 @@ pub struct Retention {
 impl Retention {
     pub(super) const ALL: Self =
         Self { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
+}
+
+/// What the totals need to know about a record of a class.
+struct Expiring<'a> {
+    time: u64,
+    sum: Sum,
+    /// Its key, if that is of [`LOG_TABLE`].
+    log_key: Option<&'a [u8]>,
+}
+
+impl<'a> Expiring<'a> {
+    fn of(key: &'a [u8], value: &[u8]) -> Self {
+        let log_key = (key[0] == LOG_TABLE).then_some(key);
+        Self { time: time_of(value), sum: Sum::of(key, value), log_key }
+    }
 }
 
 /// The records of one class that have not expired.
@@ -205,9 +221,8 @@ impl Class {
     }
 
     /// Records with new times must be added in the order of those.
-    fn add(&mut self, key: &Bytes, value: &[u8], retention: Retention) {
-        let time = time_of(value);
-        let log_key = (key[0] == LOG_TABLE).then(|| key.clone());
+    fn add(&mut self, Expiring { time, sum, log_key }: Expiring<'_>, retention: Retention) {
+        let log_key = log_key.map(Bytes::from);
         self.last = self.last.take().max(log_key.clone());
 
         // Readers never see such a record, so it must not count.
@@ -226,7 +241,6 @@ impl Class {
             }),
         }
 
-        let sum = Sum::of(key, value);
         self.sum = self.sum.plus(sum);
         let segment = self.segment_at(time).expect("the last segment ends at this time or later");
         segment.add(time, sum, log_key);
@@ -292,25 +306,38 @@ impl RecordTotals {
             .is_some_and(|class| Some(time_of(value)) <= self.classes[class].expired_through)
     }
 
-    pub(super) fn add(&mut self, key: &Bytes, value: &[u8], retention: [Retention; 2]) {
+    pub(super) fn add(&mut self, key: &[u8], value: &[u8], retention: [Retention; 2]) {
         match class_of(key) {
-            Some(class) => self.classes[class].add(key, value, retention[class]),
+            Some(class) => self.classes[class].add(Expiring::of(key, value), retention[class]),
             None => self.permanent = self.permanent.plus(Sum::of(key, value)),
         }
     }
 
-    /// Adds the new values among changes that are sorted by key.
-    pub(super) fn add_all(&mut self, changes: &[Change], retention: [Retention; 2]) {
-        let mut added: Vec<_> =
-            changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
+    /// Adds the new values among sorted changes.
+    pub(super) fn add_all(&mut self, changes: &ChangeList, retention: [Retention; 2]) {
+        let [first, second] = CLASS_TABLES.map(|table| changes.index_of(&[table]));
+        let mut expiring = [second - first, changes.len() - second].map(Vec::with_capacity);
+        for change in changes.iter() {
+            give_way();
+            let Some(value) = change.value() else { continue };
+            match class_of(change.key()) {
+                Some(class) => expiring[class].push(Expiring::of(change.key(), value)),
+                None => self.add(change.key(), value, retention),
+            }
+        }
 
         // Segments are built in the order of time, which is not that of the keys.
-        let first_expiring = added.partition_point(|(key, _)| class_of(key).is_none());
-        added[first_expiring..].sort_by_cached_key(|(_, value)| time_of(value));
-
-        for (key, value) in added {
-            crate::give_way();
-            self.add(key, value, retention);
+        for ((class, mut records), retention) in
+            self.classes.iter_mut().zip(expiring).zip(retention)
+        {
+            records.sort_unstable_by_key(|record| {
+                give_way_in_sort();
+                record.time
+            });
+            for record in records {
+                give_way();
+                class.add(record, retention);
+            }
         }
     }
 

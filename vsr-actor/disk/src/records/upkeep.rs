@@ -1,6 +1,6 @@
 //! The writes to the engine: commits, compaction and rewrites.
 
-use super::{Current, Records, number_record};
+use super::{ChangeList, Current, Records, number_record};
 use crate::{Engine, EngineError, Expired, RewriteStep, Rewritten, give_way};
 use std::{iter, sync::Arc};
 
@@ -22,9 +22,9 @@ impl Records {
             None => self.config.engine_set.create(self.name, self.config.cache_bytes)?,
         };
 
-        let records = pending.iter().cloned().inspect(|_| give_way());
-        let mut changes = iter::once(number_record(current.number)).chain(records);
-        let committed = engine.commit(&mut changes);
+        let records = pending.iter().map(|change| change.to_change()).inspect(|_| give_way());
+        let committed =
+            engine.commit(&mut iter::once(number_record(current.number)).chain(records));
         if let Some(damage) = copy_of_damage(&committed) {
             self.fail(damage);
         }
@@ -36,10 +36,9 @@ impl Records {
             *current = Arc::new(flushed);
         }
 
-        // Freeing the changes takes about as long as writing them.
         let changes = pending.clone();
         drop(current);
-        Arc::into_inner(changes).into_iter().flatten().for_each(|_| give_way());
+        Arc::into_inner(changes).into_iter().for_each(ChangeList::free);
         Ok(())
     }
 

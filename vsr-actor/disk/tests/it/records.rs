@@ -44,8 +44,7 @@ fn prepare(
         .prepare(
             records.published() + 1,
             Bytes::from(*b"the head"),
-            changes,
-            &|_| false,
+            changes.into_iter().collect(),
             now,
             retention,
         )

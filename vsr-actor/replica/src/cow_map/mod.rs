@@ -31,6 +31,9 @@ const SMALL_AGAIN: usize = 32;
 /// This many keys are prefetched together, about as many memory reads as a CPU can have in flight.
 const PREFETCH_MAX: usize = 32;
 
+/// At most this many entries of a shard are prefetched for a key that it lacks.
+const INSERTION_SAMPLES: usize = 8;
+
 /// A shard, or `None` if it is empty.
 type Slot<K, V> = Option<Arc<Shard<K, V>>>;
 
@@ -265,6 +268,15 @@ impl<K: MapKey, V> CowMap<K, V> {
         for (found, (shard, tag, key)) in found.iter_mut().zip(wanted.iter().flatten()) {
             let (tags, entries) = shard.slices();
             *found = tags.iter().position(|own| own == tag).map(|at| (&entries[at], *key));
+        }
+        // A missing key is often about to be inserted, which searches the entries and moves the later ones.
+        for ((shard, ..), _) in
+            wanted.iter().flatten().zip(&found).filter(|(_, found)| found.is_none())
+        {
+            let (_, entries) = shard.slices();
+            for (own, _) in entries.iter().rev().step_by(entries.len() / INSERTION_SAMPLES + 1) {
+                black_box::<&Q>(own.borrow());
+            }
         }
         let found = &found[..count];
         // Borrowing a string reads the entry, but does not yet wait for the bytes that it points to.

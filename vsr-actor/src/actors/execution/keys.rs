@@ -103,6 +103,10 @@ impl Engine<'_> {
     pub(super) fn emit_late_reply(&mut self, slot: &ReplySlot, outcome: &Result<Encoded, Failure>) {
         let reply = outcome.as_ref().map_or_else(late_failure, Encoded::clone);
         self.emit(&Step::LateReply(Box::new(slot.clone()), &reply));
-        self.fork.overlay.put_key(self.commit.op.0, slot.key.clone(), Stored::late(slot, &reply));
+        self.fork.overlay.put_key(
+            self.commit.op.0,
+            slot.key.clone(),
+            Stored::late(slot, &reply).owned(),
+        );
     }
 }

@@ -293,7 +293,7 @@ fn compare_idempotency_keys(own: &State, original: &State) -> Result<(), Failed>
 
         let found = idempotency_key(&own.idempotency_keys, own.below.as_ref(), key).wait()?;
         let is_same =
-            found.is_none_or(|found| found.hash == stored.hash && found.reply == stored.reply);
+            found.is_none_or(|found| found.hash == stored.hash && *found.reply == *stored.reply);
         same(is_same, &format_args!("the key {key}"))?;
     }
     Ok(())

@@ -15,8 +15,11 @@ use crate::{
     encoding::results::{Applied, PREFETCH_RESULTS},
     util::mix,
 };
-use smol_str::SmolStr;
+use smallvec::SmallVec;
 use std::sync::Arc;
+
+/// Enough for a transaction over three actors, with an idempotency key.
+const PREFETCHED_STEPS: usize = 8;
 
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
 pub(in crate::actors) struct Cursor {
@@ -174,13 +177,24 @@ impl Parts {
 }
 
 impl State {
-    /// Loads the first actor of each result.
+    /// Loads the first actors of each result, and its idempotency key.
     pub(in crate::actors) fn prefetch(&self, results: &mut dyn Iterator<Item = &[u8]>) {
-        let mut ids = [None; PREFETCH_RESULTS];
-        for (id, result) in ids.iter_mut().zip(results) {
-            *id = result.strip_prefix(&[Frame::Whole as u8]).and_then(wire::first_actor);
+        let mut actors = SmallVec::<[_; PREFETCH_RESULTS * PREFETCHED_STEPS / 2]>::new();
+        let mut keys = SmallVec::<[_; PREFETCH_RESULTS]>::new();
+
+        for result in results.take(PREFETCH_RESULTS) {
+            let Some(result) = result.strip_prefix(&[Frame::Whole as u8]) else { continue };
+            for step in wire::leading_steps(result, &self.usual_type).take(PREFETCHED_STEPS) {
+                match step {
+                    Step::Handled(Id(type_name, key)) => actors.push((type_name.as_bytes(), key)),
+                    Step::Key(scoped, _) => keys.push(scoped),
+                    _ => {}
+                }
+            }
         }
-        self.store.prefetch(ids.into_iter().flatten());
+
+        self.store.prefetch(actors.iter().copied());
+        self.idempotency_keys.prefetch(&keys);
     }
 
     /// Applies one logged operation.
@@ -269,7 +283,7 @@ impl State {
                 Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
                 Step::LateReply(slot, reply) => {
                     let stored = Stored::late(&slot, reply);
-                    self.store_key(slot.key, stored);
+                    self.store_key(&slot.key, stored);
                 }
                 Step::Tick => self.expire_keys(self.head.limits.deliveries_per_tick),
                 Step::Reply(reply) => {
@@ -277,7 +291,7 @@ impl State {
                         let size = reply.len() as u64;
                         let stored =
                             Stored::new(scoped, fingerprint, reply, size, commit.timestamp);
-                        self.store_key(scoped.into(), stored);
+                        self.store_key(scoped, stored);
                     }
                     break CommandResult::replied(reply, 0);
                 }
@@ -315,7 +329,7 @@ impl State {
 
     /// Stores a reply under its idempotency key.
     #[inline]
-    fn store_key(&mut self, scoped: SmolStr, stored: Stored) {
+    fn store_key(&mut self, scoped: &str, stored: Stored<&[u8]>) {
         // More keys expire than are added, so that a full table accepts new ones without a tick.
         self.expire_keys(2);
         Arc::make_mut(&mut self.idempotency_keys).insert(scoped, stored);

@@ -7,6 +7,7 @@ use crate::actors::{
     state::{fields::Fields, store::Timers},
 };
 use serde::Deserialize;
+use std::iter;
 
 // The indexes of the frequent variants of `Step`.
 const HANDLED: u8 = 0;
@@ -14,6 +15,7 @@ const WRITE: u8 = 2;
 const SEND: u8 = 3;
 const EFFECT: u8 = 4;
 const DEQUEUE: u8 = 7;
+const KEY: u8 = 9;
 const COMMAND: u8 = 11;
 const REPLY: u8 = 12;
 
@@ -35,18 +37,15 @@ pub(super) fn header(fields: &mut Fields<'_>) -> Option<Header> {
     Some(Header { distance: fields.number()?, writer: fields.small_number()? })
 }
 
-/// Returns the type and the key of the actor with which a result begins.
+/// Returns the steps of a result up to its first rare one, after which reading would cost more than it saves.
 #[inline]
-pub(super) fn first_actor(result: &[u8]) -> Option<(&[u8], &str)> {
+pub(super) fn leading_steps<'a>(
+    result: &'a [u8],
+    usual_type: &'a str,
+) -> impl Iterator<Item = Step<'a>> {
     let mut fields = Fields(result);
-    header(&mut fields)?;
-    if fields.byte()? != HANDLED {
-        return None;
-    }
-
-    let type_name = fields.bytes()?;
-    let key = fields.text()?;
-    Some((type_name, key))
+    let has_header = header(&mut fields).is_some();
+    iter::from_fn(move || frequent_step(&mut fields, usual_type).filter(|_| has_header))
 }
 
 /// `usual_type` is a name that need not be checked again.
@@ -71,6 +70,7 @@ fn frequent_step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Option<Ste
         SEND => Step::Send(Id(fields.text_like(usual_type)?, fields.text()?), fields.bytes()?),
         EFFECT => Step::Effect(fields.text()?, fields.bytes()?),
         DEQUEUE => Step::Dequeue,
+        KEY => Step::Key(fields.text()?, fields.number()?),
         COMMAND if fields.byte()? == FINISH_EFFECT => {
             let id = Position {
                 op: fields.number()?,
@@ -127,6 +127,7 @@ mod tests {
             Step::Send(Id("other", ""), &long),
             Step::Effect("mail", &[3]),
             Step::Dequeue,
+            Step::Key("7,3,accountadarent", u64::MAX),
             Step::Command(Command::FinishEffect { id, type_name: "account".into() }, &[4]),
             Step::Reply(&[5]),
         ];

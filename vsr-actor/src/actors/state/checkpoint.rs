@@ -17,8 +17,8 @@ use crate::{
 };
 use std::{io, sync::Arc};
 use vsr_disk::{
-    Bytes, Change, Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum,
-    merge,
+    Bytes, Change, ChangeList, Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention,
+    Stream, Sum, merge,
 };
 
 impl State {
@@ -84,7 +84,7 @@ impl State {
             Some(below) => below.key_usage(self.now(), retention),
             None => (0, 0),
         };
-        (count + self.idempotency_keys.by_time.len(), bytes + self.idempotency_keys.bytes)
+        (count + self.idempotency_keys.len(), bytes + self.idempotency_keys.bytes)
     }
 
     /// Like [`key_usage`](Self::key_usage), for the events from which a watcher can resume.
@@ -139,7 +139,7 @@ impl State {
 
             // A ring that has dropped an event has made all older ones useless.
             let dropped = head.events.last_dropped;
-            changes.retain(|(key, _)| !keys::is_event_through(key, dropped));
+            changes.retain_keys(|key| !keys::is_event_through(key, dropped));
             let last_stored = below
                 .records
                 .totals()
@@ -147,8 +147,7 @@ impl State {
             retention[EVENT_CLASS].starts_over = last_stored.is_some_and(|last| last <= dropped);
 
             let encoded_head = head.encode()?.into();
-            let is_new = |key: &[u8]| below.is_new_after(published, key);
-            below.records.prepare(below.number, encoded_head, changes, &is_new, now, retention)
+            below.records.prepare(below.number, encoded_head, changes, now, retention)
         })
     }
 
@@ -259,8 +258,7 @@ impl State {
                 Arc::make_mut(&mut self.store).insert(&actor, Encoded(value), true);
             }
             keys::IDEMPOTENCY_KEYS => {
-                let scoped_key = keys::text(&key[1..])?;
-                let stored = Stored::from_record(key, &value)?;
+                let (scoped_key, stored) = Stored::from_record(key, &value)?;
                 Arc::make_mut(&mut self.idempotency_keys).insert(scoped_key, stored);
             }
             keys::EVENTS => {
@@ -281,7 +279,7 @@ impl LowerLayers {
         let Sum { mut count, mut bytes, .. } =
             self.totals.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
         for layer in &self.frozen {
-            count += layer.keys.by_time.len();
+            count += layer.keys.len();
             bytes += layer.keys.bytes;
         }
         (count, bytes)
@@ -293,33 +291,14 @@ impl LowerLayers {
     }
 
     /// Returns the last change of each key since a checkpoint, sorted by key.
-    fn changes_after(&self, checkpoint: u64, now: u64) -> Result<Vec<Change>, ReadError> {
-        let mut changes = Vec::new();
+    fn changes_after(&self, checkpoint: u64, now: u64) -> Result<ChangeList, ReadError> {
+        let mut changes = ChangeList::default();
         for layer in self.layers_after(checkpoint) {
-            let newer = self.changes(layer, now)?;
-            changes = if changes.is_empty() {
-                newer
-            } else {
-                let older = changes.into_iter().map(Ok::<_, ReadError>);
-                merge(newer.into_iter(), Box::new(older)).flatten().collect()
-            };
+            self.add_changes(layer, now, &mut changes)?;
         }
-        Ok(changes)
-    }
 
-    /// Returns whether a checkpoint is known to lack a changed key, which saves the next one a read.
-    fn is_new_after(&self, checkpoint: u64, key: &[u8]) -> bool {
-        // Only the oldest layer that has changed the key knows what the checkpoint has.
-        let mut stores = self.layers_after(checkpoint).map(|layer| &layer.store);
-        match key[0] {
-            keys::ACTORS => {
-                let Some(actor) = keys::actor_in(key) else { return false };
-                stores.find_map(|store| store.has_created(&actor)) == Some(true)
-            }
-            keys::INDEXES => stores.find_map(|store| store.entries.get(&key.into())) == Some(&true),
-            keys::EVENTS | keys::EVENTS_BY_ACTOR => true,
-            _ => false,
-        }
+        changes.sort();
+        Ok(changes)
     }
 
     /// Lays a layer over the records of a scan. Its patches apply to those, because the stored ones may be newer.
@@ -344,6 +323,9 @@ impl LowerLayers {
             Ok((key, value))
         };
 
-        merge(layer.changes(Vec::new(), now).into_iter(), Box::new(records.map(patch)))
+        let mut changes = ChangeList::default();
+        layer.add_changes(now, &mut changes);
+        changes.sort();
+        merge(changes.into_changes(), Box::new(records.map(patch)))
     }
 }

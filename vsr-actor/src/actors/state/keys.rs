@@ -45,13 +45,17 @@ pub(super) fn of_type(type_name: &str) -> Vec<u8> {
     key
 }
 
-/// The actors of a type sort as in a [`CowMap`]: by bucket, and then by key.
 pub(in crate::actors) fn of_actor(type_name: &str, actor: &str) -> Vec<u8> {
     let mut key = of_type(type_name);
+    put_actor(actor, &mut key);
+    key
+}
+
+/// Appends what follows the type. The actors of a type sort as in a [`CowMap`]: by bucket, and then by key.
+pub(super) fn put_actor(actor: &str, key: &mut Vec<u8>) {
     let bucket = CowMap::<SmolStr, ()>::new().shard_of(actor) as u16;
     key.extend_from_slice(&bucket.to_be_bytes());
     key.extend_from_slice(actor.as_bytes());
-    key
 }
 
 pub(in crate::actors) fn actor_in(key: &[u8]) -> Option<ActorId> {

@@ -16,7 +16,7 @@ use crate::{
     encoding::on_disk::{Reading, Unsaved},
 };
 use std::{iter, sync::Arc};
-use vsr_disk::{Bytes, Change, ReadError, RecordTotals, Records, give_way};
+use vsr_disk::{Bytes, Change, ChangeList, ReadError, RecordTotals, Records};
 
 /// The tables at one checkpoint.
 #[derive(Debug)]
@@ -96,19 +96,23 @@ impl LowerLayers {
         }
     }
 
-    /// Returns the changes of a layer, with its patches applied to the stored records.
-    pub(super) fn changes(&self, layer: &Layer, now: u64) -> Result<Vec<Change>, ReadError> {
-        let mut patched_records = Vec::new();
+    /// Adds the changes of a layer, with its patches applied to the stored records.
+    pub(super) fn add_changes(
+        &self,
+        layer: &Layer,
+        now: u64,
+        changes: &mut ChangeList,
+    ) -> Result<(), ReadError> {
         for (type_name, actors) in &layer.store.patched {
             for (key, patched) in actors {
-                give_way();
                 let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
                 let record = self.load(&actor, Some(patched))?.map(|record| record.0);
-                patched_records.push((keys::of_actor(type_name, key).into(), record));
+                changes.push(&keys::of_actor(type_name, key), record.as_ref(), false);
             }
         }
 
-        Ok(layer.changes(patched_records, now))
+        layer.add_changes(now, changes);
+        Ok(())
     }
 
     pub(super) fn undecodable(&self, key: &[u8]) -> ReadError {
@@ -216,14 +220,16 @@ pub(in crate::actors) fn idempotency_key(
     let frozen =
         below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
     if let Some(stored) = iter::once(newest).chain(frozen).find_map(|keys| keys.get(key)) {
-        return Reading::Now(Some(stored.clone()));
+        return Reading::Now(Some(stored.owned()));
     }
 
     let Some(below) = below.cloned() else { return Reading::Now(None) };
     let key = keys::of_idempotency_key(key);
     Reading::later(move || {
         let Some(record) = below.records.get(&key, below.number)? else { return Ok(None) };
-        Stored::from_record(&key, &record).map(Some).ok_or_else(|| below.undecodable(&key))
+        let (_, stored) =
+            Stored::from_record(&key, &record).ok_or_else(|| below.undecodable(&key))?;
+        Ok(Some(stored.owned()))
     })
 }
 
@@ -323,7 +329,7 @@ impl State {
 
     pub(in crate::actors) fn unsaved(&self) -> Unsaved {
         let frozen = self.below.as_ref().map_or(&[][..], |below| &below.frozen);
-        let newest = self.store.memory() + self.idempotency_keys.bytes + self.events.bytes;
+        let newest = self.store.memory() + self.idempotency_keys.memory() + self.events.bytes;
         Unsaved {
             newest: if self.has_results() { newest } else { 0 },
             layers: frozen.len(),
@@ -333,47 +339,54 @@ impl State {
 }
 
 impl Layer {
-    /// Adds all changes but the patches to `changes`, and sorts them.
-    pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
-        for type_name in self.store.types.keys() {
-            changes.extend(actor_changes(&self.store, type_name, None).inspect(|_| give_way()));
+    /// Adds all changes but the patches. Most are in order, so that they are quick to sort.
+    pub(super) fn add_changes(&self, now: u64, changes: &mut ChangeList) {
+        self.add_actors(changes);
+        for (key, value) in timer_changes(&self.store, None).flatten() {
+            changes.push(&key, value.as_ref(), false);
         }
-        changes.extend(timer_changes(&self.store, None).flatten().inspect(|_| give_way()));
-        changes.extend(entry_changes(&self.store, &[]).inspect(|_| give_way()));
-        changes.extend(self.key_changes().inspect(|_| give_way()));
-        self.add_event_changes(&mut changes, now);
 
-        // This sort is fast for the parts that are in order already.
-        changes.sort_by(|(one, _), (other, _)| {
-            give_way();
-            one.cmp(other)
-        });
-        changes
+        let present = Bytes::default();
+        for (key, is_added) in self.store.entries.iter() {
+            changes.push(key, is_added.then_some(&present), *is_added);
+        }
+
+        self.keys.add_changes(changes);
+        self.add_events(now, changes);
     }
 
-    fn key_changes(&self) -> impl Iterator<Item = Change> {
-        self.keys
-            .iter()
-            .map(|(key, stored)| (keys::of_idempotency_key(key).into(), Some(stored.to_record())))
+    fn add_actors(&self, changes: &mut ChangeList) {
+        for (type_name, actors) in &self.store.types {
+            let mut key = keys::of_type(type_name);
+            let type_length = key.len();
+
+            for (actor, Slot { record, is_new }) in actors {
+                key.truncate(type_length);
+                keys::put_actor(actor, &mut key);
+                changes.push(&key, (!record.is_empty()).then_some(&record.0), *is_new);
+            }
+        }
     }
 
     /// Adds two records for each event: an entry in the index of its actor, and the event itself.
-    fn add_event_changes(&self, changes: &mut Vec<Change>, now: u64) {
+    fn add_events(&self, now: u64, changes: &mut ChangeList) {
         // An event from a snapshot has no time, and counts as young as the first that has one.
         let mut times = self.events.ring.iter().map(|(_, event)| event.time);
         let first_time = times.find(|time| *time > 0).unwrap_or(now);
+        let time_of = |event: &Event| event.time.max(first_time);
 
         for (position, event) in self.events.ring.iter() {
-            give_way();
-            let record = event.to_record(event.time.max(first_time));
-            let time = &record[..8];
-            changes.push((keys::of_event(Some(&event.actor), *position).into(), Some(time.into())));
-            changes.push((keys::of_event(None, *position).into(), Some(record)));
+            let key = keys::of_event(Some(&event.actor), *position);
+            changes.push_copy(&key, &time_of(event).to_be_bytes(), true);
+        }
+        for (position, event) in self.events.ring.iter() {
+            let record = event.to_record(time_of(event));
+            changes.push(&keys::of_event(None, *position), Some(&record), true);
         }
     }
 
     fn memory(&self) -> u64 {
-        self.store.memory() + self.keys.bytes + self.events.bytes
+        self.store.memory() + self.keys.memory() + self.events.bytes
     }
 }
 

@@ -178,7 +178,6 @@ impl State {
         head.sagas.read_notes();
         head.waiting.finish_restore();
         state.events.finish_restore(event_times);
-        Arc::make_mut(&mut state.idempotency_keys).finish_restore();
         Ok(state)
     }
 

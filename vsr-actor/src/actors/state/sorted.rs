@@ -175,6 +175,11 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
+    /// Returns the parts that can be freed one by one.
+    pub(in crate::actors) fn into_chunks(self) -> VecDeque<Arc<VecDeque<(K, V)>>> {
+        self.chunks
+    }
+
     pub(in crate::actors) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.chunks.iter_mut().flat_map(Arc::make_mut).map(|(_, value)| value)
     }

@@ -63,7 +63,7 @@ pub(in crate::actors) struct Slot {
     pub(in crate::actors) record: Encoded,
     /// Whether the actor is known not to exist in lower layers, which saves a checkpoint one read.
     #[serde(skip)]
-    is_new: bool,
+    pub(super) is_new: bool,
 }
 
 /// What is known about all layers together.
@@ -126,12 +126,6 @@ impl Store {
 
     pub(super) fn patches_of(&self, actor: &ActorId) -> Option<&Arc<Patched>> {
         self.patched.get(&actor.type_name)?.get(actor.key())
-    }
-
-    /// Returns whether lower layers are known to lack an actor, or `None` if this layer has not changed it.
-    pub(super) fn has_created(&self, actor: &ActorId) -> Option<bool> {
-        let slot = self.types.get(&actor.type_name).and_then(|actors| actors.get(actor.key()));
-        slot.map(|slot| slot.is_new).or_else(|| self.find(actor).map(|_| false))
     }
 
     pub(in crate::actors) fn bytes_of(&self, actor: &ActorId) -> Option<&Encoded> {
