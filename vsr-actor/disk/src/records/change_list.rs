@@ -41,7 +41,7 @@ pub(super) struct ChangeRef<'a> {
 }
 
 impl ChangeList {
-    /// Makes room for so many more changes, whose keys and values have up to so many bytes.
+    /// Makes room for `count` more changes, whose keys and values together take up to `bytes`.
     pub fn reserve(&mut self, count: usize, bytes: usize) {
         self.entries.reserve(count);
         self.bytes.reserve(bytes);
@@ -67,7 +67,7 @@ impl ChangeList {
     }
 
     fn push_shared(&mut self, key: &[u8], value: Bytes, is_new: bool) {
-        let index = self.shared.len().try_into().expect("so many values would not fit into memory");
+        let index = self.shared.len().try_into().expect("a list has fewer than 2^32 shared values");
         self.shared.push(value);
         self.push_entry(key, Value::Shared { index }, is_new);
     }

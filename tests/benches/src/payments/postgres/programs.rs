@@ -9,7 +9,7 @@ use std::{
 };
 use vsr_benches::deployment::Fallible;
 
-/// PostgreSQL refuses to run as root, which therefore runs it as the user and the group `nobody`.
+/// The id of the user and the group `nobody`. PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65534;
 
 /// Debian keeps the programs out of `PATH`, in a directory for each major version.

@@ -25,7 +25,7 @@ impl<'a, T> Keyed<'a, T> {
 }
 
 pub(super) fn sort<T>(items: &mut [Keyed<'_, T>]) {
-    // Groups whose keys start with so many equal bytes.
+    // Each group comes with the length of the prefix that its keys share.
     let mut unsorted = vec![(items, 0)];
 
     while let Some((items, depth)) = unsorted.pop() {
