@@ -34,6 +34,9 @@ pub(crate) struct Options {
     /// Duration of each measurement.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
+    /// Measure Restate too.
+    #[arg(long)]
+    beside_restate: bool,
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
@@ -71,18 +74,21 @@ async fn rate(directory: &Path, time: Duration) -> Fallible<f64> {
     Ok(figures.operations as f64 / figures.seconds)
 }
 
-pub(crate) fn run(Options { rounds, seconds, restate, disk }: &Options) -> Fallible<()> {
+pub(crate) fn run(options: &Options) -> Fallible<()> {
+    let Options { rounds, seconds, beside_restate, restate, disk } = options;
+    if *beside_restate {
+        restate.check()?;
+    }
+
     println!(
         "{}\n3 processes, TCP, FileLog, default settings; the first has the gateway and the callers",
         Machine::this()
     );
-    let has_restate =
-        restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
     let time = Duration::from_secs(*seconds);
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..*rounds {
         ours.push(Runtime::new()?.block_on(rate(disk.fresh()?.path(), time))?);
-        if has_restate {
+        if *beside_restate {
             theirs.push(restate.rate(
                 Subject::RestateCalls,
                 (ACTORS, CALLERS),
@@ -93,7 +99,7 @@ pub(crate) fn run(Options { rounds, seconds, restate, disk }: &Options) -> Falli
     }
     let ratios = Vec::from_iter(ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs));
     finding(&format!("calls over {CALLERS} connections, a second"), &summary(&ours));
-    if has_restate {
+    if *beside_restate {
         finding("Restate, a second", &summary(&theirs));
         finding("times the rate of Restate", &summary(&ratios));
         println!("  target 10");

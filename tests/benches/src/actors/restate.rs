@@ -67,7 +67,7 @@ impl Restate {
         }
         if !self.service()?.is_file() {
             return Err(
-                "its service was not found. In tests/benches, run `cargo build --release --manifest-path \
+                "Restate's service was not found. In tests/benches, run `cargo build --release --manifest-path \
                  restate/Cargo.toml --target-dir target`, or pass --restate-service"
                     .to_owned(),
             );

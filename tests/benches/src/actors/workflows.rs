@@ -59,6 +59,9 @@ pub(crate) struct Options {
     /// Number of steps for each length of a journal. One workflow runs at a time for each thousand.
     #[arg(long, default_value_t = 64_000, value_parser = clap::value_parser!(u64).range(LONGEST..))]
     steps: u64,
+    /// Measure Restate too, and leave out the journals and the sleepers.
+    #[arg(long)]
+    beside_restate: bool,
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
@@ -181,6 +184,11 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
     );
     // Not spawned: questions to the backups block, and must not hold up a worker thread.
     Runtime::new()?.block_on(async {
+        if options.beside_restate {
+            options.restate.check()?;
+            return rates(options).await;
+        }
+
         if options.rounds > 0 {
             rates(options).await?;
             lengths(options).await?;
@@ -193,11 +201,6 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 }
 
 async fn rates(options: &Options) -> Fallible<()> {
-    let has_restate = options
-        .restate
-        .check()
-        .inspect_err(|reason| println!("Restate is skipped: {reason}"))
-        .is_ok();
     let time = Duration::from_secs(options.seconds);
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
@@ -211,7 +214,7 @@ async fn rates(options: &Options) -> Fallible<()> {
         let (figures, _) = callers::run_for(vec![group.starter.clone(); CALLERS], time).await?;
         ours.push(figures.operations as f64 / figures.seconds);
         group.finish().await?;
-        if has_restate {
+        if options.beside_restate {
             let directory = options.disk.fresh()?;
             theirs.push(options.restate.rate(
                 Subject::RestateWorkflows,
@@ -227,7 +230,7 @@ async fn rates(options: &Options) -> Fallible<()> {
         &format!("workflows of {STEPS} steps for {CALLERS} callers, a second"),
         &summary(&ours),
     );
-    if has_restate {
+    if options.beside_restate {
         let ratios: Vec<_> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
         finding("Restate, a second", &summary(&theirs));
         finding("times the rate of Restate", &summary(&ratios));

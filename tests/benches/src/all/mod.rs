@@ -17,8 +17,7 @@ use vsr_benches::{deployment::Fallible, results::Machine};
 /// The block of the page that names the commit and the machine.
 const MACHINE: &str = "machine";
 
-/// Without Restate, this table stays as it is. So it always names its own revision.
-const RESTATE: &str = "restate";
+const RESTATE_SERVER: &str = "restate-server";
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
@@ -39,7 +38,7 @@ pub(crate) struct Options {
 impl Options {
     fn includes(&self, bench: &Bench) -> bool {
         if self.only.is_empty() {
-            bench.name != RESTATE || version_of("restate-server").is_some()
+            !bench.needs_restate() || version_of(RESTATE_SERVER).is_some()
         } else {
             self.only.iter().any(|name| name == bench.name)
         }
@@ -61,10 +60,10 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
     for bench in BENCHES.iter().filter(|bench| options.includes(bench)) {
         let run = measure(bench, options)?;
         let mut paragraphs = run.paragraphs(bench);
-        if !is_same_machine {
+        if bench.needs_restate() {
+            paragraphs.push(format!("{machine} With {}.", describe("Restate", RESTATE_SERVER)));
+        } else if !is_same_machine {
             paragraphs.push(format!("**From another run.** {machine}"));
-        } else if bench.name == RESTATE {
-            paragraphs.push(machine.clone());
         }
         page.set(bench.name, &paragraphs.join("\n\n"))?;
 
@@ -123,12 +122,14 @@ fn measure(bench: &Bench, options: &Options) -> Fallible<Run> {
 }
 
 fn server_versions() -> String {
-    let servers = [("Restate", "restate-server"), ("etcd", "etcd"), ("Redis", "redis-server")];
-    let describe = |(name, program)| match version_of(program) {
+    format!("{}, {}", describe("etcd", "etcd"), describe("Redis", "redis-server"))
+}
+
+fn describe(name: &str, program: &str) -> String {
+    match version_of(program) {
         Some(version) => format!("{name} {version}"),
         None => format!("no {name}"),
-    };
-    servers.map(describe).join(", ")
+    }
 }
 
 fn version_of(program: &str) -> Option<String> {

@@ -16,6 +16,11 @@ pub(super) struct Bench {
 }
 
 impl Bench {
+    /// Without Restate, such a table stays as it is. So it always names its own revision.
+    pub(super) fn needs_restate(&self) -> bool {
+        self.name.starts_with("restate")
+    }
+
     pub(super) fn arguments(&self, is_quick: bool) -> Vec<String> {
         let size = if is_quick { self.quick_size } else { self.size };
         self.command.split(' ').chain(size.split(' ')).map(str::to_owned).collect()
@@ -90,6 +95,20 @@ pub(super) const BENCHES: &[Bench] = &[
         size: "--restate-rounds 3 --restate-seconds 12 --seconds 12",
         quick_size: "--restate-rounds 1 --restate-seconds 5 --seconds 0.2 --accounts 1000",
         tables: &[Figures(&[RATE, P50, P99])],
+    },
+    Bench {
+        name: "restate-workflows",
+        command: "workflows --beside-restate",
+        size: "--rounds 3 --seconds 12",
+        quick_size: "--rounds 1 --seconds 1",
+        tables: &[],
+    },
+    Bench {
+        name: "restate-gateway",
+        command: "gateway --beside-restate",
+        size: "--rounds 3 --seconds 12",
+        quick_size: "--rounds 1 --seconds 5",
+        tables: &[],
     },
     Bench {
         name: "gateway",
