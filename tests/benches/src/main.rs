@@ -88,7 +88,7 @@ enum Command {
     ActorsOnDisk(actors::disk::Options),
     /// Calls with a new idempotency key each, deployed in the same way: their rate and memory over ten minutes.
     IdempotencyKeys(actors::disk::KeyOptions),
-    /// Workflows, deployed in the same way: against Restate if it is installed, with long journals, and asleep.
+    /// Workflows, deployed in the same way: their rate, with long journals, and asleep.
     Workflows(actors::workflows::Options),
     /// Finding one stuck workflow among a thousand and among a million, deployed in the same way.
     StuckWorkflow(actors::stuck::Options),
@@ -115,7 +115,7 @@ enum Command {
     /// The measured process of `verify`.
     #[command(hide = true)]
     VerifyOnce(actors::verify::Once),
-    /// Calls through the HTTP gateway, deployed in the same way, against Restate if it is installed.
+    /// Calls through the HTTP gateway, deployed in the same way.
     Gateway(actors::gateway::Options),
     /// Three servers whose gateway gets the largest bodies, reads of the largest states and slow calls, on all
     /// its connections: failovers and memory.

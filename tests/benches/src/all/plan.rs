@@ -39,7 +39,7 @@ const CPU: Figure = Figure::new("CPU, µs", "cpu_us");
 const CHECKPOINTS: Figure = Figure::new("checkpoints", "checkpoints");
 const CALLS: Layout = Figures(&[RATE, P50, P99, CPU, CHECKPOINTS, FAILOVERS]);
 const PAYMENTS: Layout = Figures(&[
-    Figure::new("callers", "callers"),
+    Figure::setting("callers", "callers"),
     Figure::new("payments/s", "operations_per_second"),
     P50,
     P99,

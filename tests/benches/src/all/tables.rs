@@ -1,6 +1,6 @@
 //! Formats JSON results as Markdown tables, with a row for each system.
 
-use crate::findings::{rounded, summary};
+use crate::findings::{grouped, rounded, summary};
 use vsr_benches::{
     report::{Table, names},
     results::{Measured, median},
@@ -14,11 +14,18 @@ pub(super) struct Figure {
     title: &'static str,
     name: &'static str,
     factor: f64,
+    /// Formats the values of all rounds.
+    format: fn(&[f64]) -> String,
 }
 
 impl Figure {
     pub(super) const fn new(title: &'static str, name: &'static str) -> Self {
-        Self { title, name, factor: 1.0 }
+        Self { title, name, factor: 1.0, format: summary }
+    }
+
+    /// A count that is the same in all rounds. It is not measured, so it is not rounded.
+    pub(super) const fn setting(title: &'static str, name: &'static str) -> Self {
+        Self { format: |rounds| grouped(median(rounds.to_vec()) as u64), ..Self::new(title, name) }
     }
 
     /// Converts it to another unit.
@@ -62,7 +69,8 @@ fn by_figure(all: &[Measured], figures: &[Figure]) -> Vec<Vec<String>> {
     let mut rows = vec![row("measurement", figures.iter().map(|figure| figure.title.to_owned()))];
     for name in names(all.iter().map(label)) {
         let rounds = Vec::from_iter(all.iter().filter(|measured| label(measured) == name));
-        rows.push(row(&name, figures.iter().map(|figure| summary(&figure.in_rounds(&rounds)))));
+        let cell = |figure: &Figure| (figure.format)(&figure.in_rounds(&rounds));
+        rows.push(row(&name, figures.iter().map(cell)));
     }
     rows
 }
