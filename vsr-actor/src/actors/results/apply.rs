@@ -19,7 +19,7 @@ use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// Enough for a transaction over three actors, with an idempotency key.
-const PREFETCHED_STEPS: usize = 8;
+const PREFETCHED_LOOKUPS: usize = 4;
 
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
 pub(in crate::actors) struct Cursor {
@@ -179,16 +179,15 @@ impl Parts {
 impl State {
     /// Loads the first actors of each result, and its idempotency key.
     pub(in crate::actors) fn prefetch(&self, results: &mut dyn Iterator<Item = &[u8]>) {
-        let mut actors = SmallVec::<[_; PREFETCH_RESULTS * PREFETCHED_STEPS / 2]>::new();
+        let mut actors = SmallVec::<[_; PREFETCH_RESULTS * PREFETCHED_LOOKUPS]>::new();
         let mut keys = SmallVec::<[_; PREFETCH_RESULTS]>::new();
 
         for result in results.take(PREFETCH_RESULTS) {
             let Some(result) = result.strip_prefix(&[Frame::Whole as u8]) else { continue };
-            for step in wire::leading_steps(result, &self.usual_type).take(PREFETCHED_STEPS) {
-                match step {
-                    Step::Handled(Id(type_name, key)) => actors.push((type_name.as_bytes(), key)),
-                    Step::Key(scoped, _) => keys.push(scoped),
-                    _ => {}
+            for lookup in wire::lookups(result).take(PREFETCHED_LOOKUPS) {
+                match lookup {
+                    wire::Lookup::Actor { type_name, key } => actors.push((type_name, key)),
+                    wire::Lookup::IdempotencyKey(scoped) => keys.push(scoped),
                 }
             }
         }

@@ -37,15 +37,44 @@ pub(super) fn header(fields: &mut Fields<'_>) -> Option<Header> {
     Some(Header { distance: fields.number()?, writer: fields.small_number()? })
 }
 
-/// Returns the steps of a result up to its first rare one, after which reading would cost more than it saves.
+/// What applying a result will look up.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Lookup<'a> {
+    Actor { type_name: &'a [u8], key: &'a str },
+    IdempotencyKey(&'a str),
+}
+
+/// Returns the first actor of a result, its callees and its idempotency key.
+///
+/// Each replica does this for each result, so it builds no [`Step`], and ends where a result does more than write actors.
 #[inline]
-pub(super) fn leading_steps<'a>(
-    result: &'a [u8],
-    usual_type: &'a str,
-) -> impl Iterator<Item = Step<'a>> {
+pub(super) fn lookups(result: &[u8]) -> impl Iterator<Item = Lookup<'_>> {
     let mut fields = Fields(result);
-    let has_header = header(&mut fields).is_some();
-    iter::from_fn(move || frequent_step(&mut fields, usual_type).filter(|_| has_header))
+    if header(&mut fields).is_none() {
+        fields.0 = &[];
+    }
+    iter::from_fn(move || next_lookup(&mut fields))
+}
+
+#[inline]
+fn next_lookup<'a>(fields: &mut Fields<'a>) -> Option<Lookup<'a>> {
+    loop {
+        match fields.byte()? {
+            HANDLED => {
+                return Some(Lookup::Actor { type_name: fields.bytes()?, key: fields.text()? });
+            }
+            WRITE => {
+                before(fields)?;
+                change(fields)?;
+            }
+            KEY => {
+                let key = fields.text()?;
+                let _fingerprint = fields.number()?;
+                return Some(Lookup::IdempotencyKey(key));
+            }
+            _ => return None,
+        }
+    }
 }
 
 /// `usual_type` is a name that need not be checked again.
@@ -112,6 +141,33 @@ mod tests {
         let mut bytes = Vec::new();
         append(step, &mut bytes);
         bytes
+    }
+
+    #[test]
+    fn the_lookups_of_a_transaction_are_its_actors_and_its_key() {
+        let write = || Step::Write { before: Before::Absent, change: Change::Put(&[7; 300]) };
+        let steps = [
+            Step::Handled(Id("payment", "rent")),
+            write(),
+            Step::Handled(Id("account", "ada")),
+            write(),
+            Step::Key("scoped", u64::MAX),
+            Step::Reply(&[5]),
+        ];
+        let mut result = Vec::new();
+        append(&Header { distance: 300, writer: 1 }, &mut result);
+        result.extend(steps.iter().flat_map(encoded));
+
+        let expected = [
+            Lookup::Actor { type_name: b"payment", key: "rent" },
+            Lookup::Actor { type_name: b"account", key: "ada" },
+            Lookup::IdempotencyKey("scoped"),
+        ];
+        assert_eq!(Vec::from_iter(lookups(&result)), expected);
+
+        for length in 0..result.len() {
+            assert!(expected.starts_with(&Vec::from_iter(lookups(&result[..length]))));
+        }
     }
 
     #[test]
