@@ -20,6 +20,8 @@ type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
 #[derive(Clone, Copy)]
 pub(super) enum Work {
     Call { items: u64 },
+    Keyed,
+    Create,
     Invoke,
     Transfer,
     Tell,
@@ -249,6 +251,15 @@ async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64
             Work::Call { .. } => Message::Deposit,
             Work::Transfer => Message::Transfer { to: payee_key(number) },
             Work::Effect => Message::Collect,
+            Work::Keyed => {
+                let account = system.actor::<Account>(account_key(number));
+                account.with_idempotency_key(unique_key(number)).request(Message::Deposit).await?;
+                continue;
+            }
+            Work::Create => {
+                system.actor::<Account>(unique_key(number)).request(Message::Deposit).await?;
+                continue;
+            }
             Work::Invoke => {
                 system.actor(account_key(number)).invoke(Deposit).await?;
                 continue;
@@ -285,6 +296,11 @@ fn account_key(number: u64) -> String {
 
 fn payee_key(number: u64) -> String {
     account_key(number + ACCOUNTS / 2)
+}
+
+/// Returns a key that is as long as a UUID, and as unordered.
+fn unique_key(number: u64) -> String {
+    format!("{:016x}{number:020}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 fn finished_operations(bank: &Bank) -> u64 {

@@ -24,6 +24,10 @@ pub(crate) enum Scenario {
     Codec64,
     /// A call to a small actor.
     Call,
+    /// The same call with a new idempotency key.
+    Keyed,
+    /// The same call to a new actor.
+    Create,
     /// The same call as a method.
     Invoke,
     /// A call to an actor with 100 items.
@@ -47,7 +51,7 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::Group1,
         Self::Group64,
         Self::Group256,
@@ -55,6 +59,8 @@ impl Scenario {
         Self::Core64,
         Self::Codec64,
         Self::Call,
+        Self::Keyed,
+        Self::Create,
         Self::Invoke,
         Self::Call100,
         Self::Transfer,
@@ -104,6 +110,8 @@ impl Scenario {
             Self::Core64 => core::run(64, operations, false),
             Self::Codec64 => codec::run(64, operations),
             Self::Call => actors::run(Work::Call { items: 0 }, operations),
+            Self::Keyed => actors::run(Work::Keyed, operations),
+            Self::Create => actors::run(Work::Create, operations),
             Self::Invoke => actors::run(Work::Invoke, operations),
             Self::Call100 => actors::run(Work::Call { items: 100 }, operations),
             Self::Transfer => actors::run(Work::Transfer, operations),
@@ -128,6 +136,8 @@ impl fmt::Display for Scenario {
             Self::Core64 => "core64",
             Self::Codec64 => "codec64",
             Self::Call => "call",
+            Self::Keyed => "keyed",
+            Self::Create => "create",
             Self::Invoke => "invoke",
             Self::Call100 => "call100",
             Self::Transfer => "transfer",
