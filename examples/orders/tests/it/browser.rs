@@ -386,8 +386,7 @@ fn the_page_repeats_an_interrupted_signal_safely_and_cancels_only_what_it_lists(
     page.click("#signal-all button");
     await_text(&mut page, "#said", "Skipped 2 (waits for no signal now)");
 
-    page.click("#older-than");
-    page.text("2h");
+    type_through_a_reload(&mut page, "older-than", "2h");
     page.value("$('older-than').blur(), 0");
     await_text(&mut page, "#recent .bad", "whole minutes");
     page.click("#cancel-all button");
@@ -408,7 +407,18 @@ fn the_page_repeats_an_interrupted_signal_safely_and_cancels_only_what_it_lists(
 
     page.click("#recent .link");
     await_text(&mut page, "[data-list=Timeline] [data-fact=retried]", "at the latest");
+    type_through_a_reload(&mut page, "key", "another");
     assert_eq!(page.errors(), Vec::<Value>::new());
+}
+
+/// Types into a field, and checks that the reload after an action leaves the text there.
+fn type_through_a_reload(page: &mut Page, id: &str, text: &str) {
+    page.click(&format!("#{id}"));
+    page.value(&format!("$('{id}').select(), 0"));
+    page.text(text);
+
+    page.value("load().then(() => 0)");
+    assert_eq!(page.value(&format!("$('{id}').value")), text);
 }
 
 /// Lets the next request with this text reach the server, and drops its answer.
