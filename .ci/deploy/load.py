@@ -5,6 +5,7 @@ import time
 from typing import Any
 
 from machines import LOGS, Machine, until
+from manual import Operator
 
 
 def report(line: str) -> None:
@@ -36,11 +37,23 @@ class Load:
         option = f"--may-forget-after {may_forget_after or time.time()}"
         return json.loads(self.machine.shell(f"{self.command} {option} judge"))
 
-    def finish(self, may_forget_after: float | None = None) -> Any:
-        """Returns the figures of the judge."""
+    def stop(self) -> None:
         self.await_progress()
         self.machine.shell(f"systemctl stop load-{self.name}; ! systemctl is-failed load-{self.name}")
+
+    def finish(self, may_forget_after: float | None = None) -> Any:
+        """Returns the figures of the judge."""
+        self.stop()
 
         figures = self.judge(may_forget_after)
         report(f"{self.name}: {json.dumps(figures)}")
         return figures
+
+    def finish_after_rewind(self, moment: float, operator: Operator) -> str:
+        """A lost order of the shop that had no step asks once its customer has placed it again. Returns what the answer printed."""
+        self.stop()
+        losses = json.loads(self.machine.shell(f"{self.command} --may-forget-after {moment} repeat"))
+        answered = operator.run("orders workflows answer catch-up --status stuck --yes")
+
+        report(f"{self.name}: {json.dumps(self.judge() | losses)}")
+        return answered

@@ -75,7 +75,7 @@ class Compose(unittest.TestCase):
         load.finish(disaster)
 
     def rewind(self, stop: str, start: str) -> None:
-        load = self.start_load("compose_rewind")
+        load = self.start_load("compose_rewind", "--never-stocked")
         moment = time.time()
         load.await_progress()
 
@@ -83,7 +83,7 @@ class Compose(unittest.TestCase):
         line = newest_line(self.operator.run(stop))
         recover = blocks("docs/recovery.md", "A bad deploy or a deletion at 14:02")[1]
         self.operator.run(f"{start}{recover}\ndocker compose up --wait", LINE=line, UNTIL=timestamp(moment))
-        load.finish(moment)
+        self.assertIn("answered catch-up", load.finish_after_rewind(moment, self.operator))
 
     def check_the_judge(self, load: Load) -> None:
         """It must notice a second charge."""
@@ -96,7 +96,7 @@ class Compose(unittest.TestCase):
         address = self.machine.shell("docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' orders-provider-1")
         return f"http://{address.strip()}:3200"
 
-    def start_load(self, name: str) -> Load:
+    def start_load(self, name: str, options: str = "") -> Load:
         gateways = "localhost:8081,localhost:8082,localhost:8083"
         secrets = f"--ca {DEPLOY}/ca.crt --token {DEPLOY}/staff.token"
-        return Load(self.machine, name, f"shop.py --gateways {gateways} {secrets} --provider {self.provider()}")
+        return Load(self.machine, name, f"shop.py --gateways {gateways} {secrets} --provider {self.provider()} {options}")

@@ -206,7 +206,7 @@ class Kubernetes(OnKubernetes):
         self.operator.run(blocks("docs/recovery.md", "A bad deploy or a deletion at 14:02")[1])
         self.assertRegex(self.operator.run("orders actors show product lamp"), r'"stocked": ?7')
         self.follow("Restore", -1)
-        self.load.finish(moment)
+        self.load.finish_after_rewind(moment, self.operator)
 
     def test_12_certificate(self) -> None:
         before = self.pod_ids()

@@ -26,7 +26,7 @@ Result = TypeVar("Result")
 
 def parser() -> argparse.ArgumentParser:
     options = argparse.ArgumentParser()
-    options.add_argument("action", choices=["prepare", "call", "judge"])
+    options.add_argument("action", choices=["prepare", "call", "repeat", "judge"])
     options.add_argument("--name", required=True, help="the prefix of all keys")
     options.add_argument("--gateways", required=True, type=lambda text: text.split(","))
     options.add_argument("--ca", required=True)

@@ -10,6 +10,8 @@ from callers import Caller, call_until_stopped, figures, for_each, parser, read_
 
 # A desk needs an approval, which the clerk refuses. So it is charged and refunded.
 PRICES = {"pen": 250, "desk": 40_000}
+# Its orders fail before their first step. A rewind does not create those again, so they ask when their customers return.
+NEVER_STOCKED = "lamp"
 
 
 class Shop:
@@ -17,6 +19,7 @@ class Shop:
         options = parser()
         options.add_argument("--token", required=True, type=Path)
         options.add_argument("--provider", required=True)
+        options.add_argument("--never-stocked", action="store_true", help="also order a product that the shop lacks")
         self.options = options.parse_args()
         self.name: str = self.options.name
         self.token = self.options.token.read_text().strip()
@@ -32,9 +35,14 @@ class Shop:
         call_until_stopped(self.name, callers, 0.1, self.place_new)
 
     def place_new(self, caller: Caller, number: int) -> dict[str, Any]:
-        order = {"key": f"{self.name}.{number}", "product": "desk" if number % 10 == 9 else "pen"}
+        order = {"key": f"{self.name}.{number}", "product": self.product_of(number)}
         self.place(caller, order)
         return order
+
+    def product_of(self, number: int) -> str:
+        if self.options.never_stocked and number % 10 == 4:
+            return NEVER_STOCKED
+        return "desk" if number % 10 == 9 else "pen"
 
     def place(self, caller: Caller, order: Any) -> None:
         body = {"customer": "ada", "product": f"{self.name}.{order['product']}", "count": 1}
@@ -48,17 +56,23 @@ class Shop:
                 return self.place(caller, order)
             assert status < 300 or answer["code"] == "workflow-ended", (order, answer)
 
+    def repeat(self) -> None:
+        print(json.dumps({"forgotten": self.place_again(read_records(self.name))}))
+
     def judge(self) -> None:
         orders = read_records(self.name)
-        forgotten = self.check_forgotten(orders)
-
-        # Every customer asks again, as one would after an outage.
-        for_each(self.options, orders, self.place)
+        forgotten = self.place_again(orders)
         for_each(self.options, orders, self.check_result)
 
-        self.check_books(orders)
+        self.check_books([order for order in orders if order["product"] != NEVER_STOCKED])
         self.check_stock(orders)
         print(json.dumps(figures(orders) | {"forgotten": forgotten}))
+
+    def place_again(self, orders: list[Any]) -> int:
+        """Every customer asks again, as one would after an outage. Returns how many orders the group had forgotten."""
+        forgotten = self.check_forgotten(orders)
+        for_each(self.options, orders, self.place)
+        return forgotten
 
     def read_books(self) -> dict[str, Any]:
         with urlopen(self.options.provider) as response:
