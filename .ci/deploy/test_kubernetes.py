@@ -76,7 +76,7 @@ class Kubernetes(OnKubernetes):
     def test_03_stuck_roll(self) -> None:
         before = self.pod_ids()
         self.operator.edit("kustomization.yaml", "ORDERS_PROVIDER_URL=http", "ORDERS_PROVIDER_URL=htp")
-        with self.assertRaisesRegex(AssertionError, "no progress for 20 s: a new pod is not ready"):
+        with self.assertRaisesRegex(AssertionError, "no progress for 20 s: a pod is not ready"):
             self.operator.run(f"export PATIENCE=20\n{blocks(PAGE, 'Deploy')[0]}")
         self.assertEqual(len(self.pod_ids() & before), 2)
 
